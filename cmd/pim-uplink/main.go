@@ -61,16 +61,19 @@ func main() {
 func run(log *slog.Logger) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	runtime.GOMAXPROCS(1) // it only passes bytes on, and each further thread would wake for each of them
+
+	runtime.GOMAXPROCS(1) // this process only relays bytes, so more threads would just add wakeups
 	pids.ReserveThreads(8)
-	// Another process of this account must not take over the connections to root.
+	// Disable ptrace, so that other processes of this account cannot take over the connections to the root agent.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("cannot disable ptrace: %w", err)
 	}
+
 	listeners, err := activation.Listeners()
 	if err != nil || len(listeners) != 1 || listeners[0] == nil {
 		return errors.Join(err, errors.New("systemd passed no socket; to start the uplink: systemctl restart pim-hostd"))
 	}
+
 	go feedWatchdog(ctx, log)
 	log.Info("serving", "version", version, "commit", program.Commit(commit))
 	server := uplink.Server{ServeMetrics: metricsServer{log}.serve}

@@ -15,7 +15,8 @@ import (
 // metricsServer serves the agent's metrics, and none of its own.
 type metricsServer struct{ log *slog.Logger }
 
-// serve asks the agent at each request. While the agent does not answer, each path answers 503.
+// serve runs the metrics endpoint, querying the agent for each request. If the agent does not answer, every path
+// returns 503.
 func (m metricsServer) serve(ctx context.Context, at link.Endpoint, scrape func(context.Context) (link.Metrics, error)) error {
 	var certificate *tls.Certificate
 	if at.Cert != nil {
@@ -25,12 +26,14 @@ func (m metricsServer) serve(ctx context.Context, at link.Endpoint, scrape func(
 		}
 		certificate = &pair
 	}
+
 	return exporter.Serve(ctx, at.Listen, certificate, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now, err := scrape(r.Context())
 		if err != nil {
 			http.Error(w, "pim-hostd does not answer", http.StatusServiceUnavailable)
 			return
 		}
+
 		ready := func(context.Context) error {
 			if !now.Ready {
 				return errors.New("granting has stopped")

@@ -28,7 +28,7 @@ func parseSamples(output string, processors int) samples {
 	return all
 }
 
-// figure is what a row measured.
+// figure is the measured result for one row of rows.txt.
 type figure struct {
 	Metric string  `json:"metric"`
 	Rounds int     `json:"rounds"` // 0: not measured
@@ -36,10 +36,10 @@ type figure struct {
 	Min    float64 `json:"min"`
 	Max    float64 `json:"max"`
 	Floor  float64 `json:"floor,omitzero"`
-	Ratio  float64 `json:"ratio,omitzero"` // the median of each round's ratio to its own floor
+	Ratio  float64 `json:"ratio,omitzero"` // the median of each round's ratio to its baseline (floor)
 }
 
-// median has four significant digits.
+// median returns the median, rounded to four significant digits.
 func median(values []float64) float64 {
 	sorted := slices.Sorted(slices.Values(values))
 	rounded, _ := strconv.ParseFloat(fmt.Sprintf("%.4g", (sorted[(len(sorted)-1)/2]+sorted[len(sorted)/2])/2), 64)
@@ -52,6 +52,7 @@ func (s samples) figureOf(r row) figure {
 	if values == nil || slices.Min(values) <= 0 || (r.floor != "" && (len(floors) == 0 || slices.Min(floors) <= 0)) {
 		return figure{Metric: r.metric}
 	}
+
 	f := figure{Metric: r.metric, Rounds: len(values), Median: median(values), Min: slices.Min(values),
 		Max: slices.Max(values)}
 	if r.floor != "" {
@@ -65,7 +66,7 @@ func (s samples) figureOf(r row) figure {
 	return f
 }
 
-// compared is what two runs are compared by: the ratio, or a count.
+// compared returns the value by which runs are compared: the ratio to the baseline if there is one, or else the median.
 func (f figure) compared() float64 { return cmp.Or(f.Ratio, f.Median) }
 
 // farFromGoal is the factor by which a row without a tolerance may miss its goal.

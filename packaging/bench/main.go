@@ -1,6 +1,6 @@
-// Command bench runs the benchmarks of rows.txt for `make bench`, one after the other, prints one page, and fails
-// when a figure is worse than in kept.json. It compares ratios to a floor of the same run, and counts.
-// Read rows.txt first.
+// Command bench runs the benchmarks in rows.txt for `make bench`, one at a time, and prints a report. It fails if a
+// result is worse than the one saved in kept.json. It compares counts, and ratios to a baseline (the "floor") measured
+// in the same run. Read rows.txt first.
 package main
 
 import (
@@ -50,15 +50,18 @@ func run(pattern string, keep bool) error {
 	if err := cmp.Or(rowsErr, err, os.MkdirAll("build", 0o755)); err != nil {
 		return err
 	}
+
 	log, err := os.Create(logFile)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
+
 	now, failed := measure(rows, log)
 	text := page(rows, now, kept)
 	fmt.Printf("\n%s\nThis page is %s, its figures are in %s.\n", text, pageFile, jsonFile)
 	failed = errors.Join(failed, os.WriteFile(pageFile, []byte(text), 0o644), now.write(jsonFile))
+
 	if keep {
 		if whole, _, _ := strings.Cut(kept.Run, "; "); pattern != "." {
 			now.Run = whole + "; some rows " + now.Run
@@ -66,6 +69,7 @@ func run(pattern string, keep bool) error {
 		kept.Run = now.Run
 		maps.Copy(kept.Figures, now.Figures)
 	}
+
 	for _, r := range rows {
 		failed = errors.Join(failed, r.compare(now.Figures[r.name], kept.Figures[r.name]))
 	}
@@ -84,6 +88,7 @@ func pickRows(pattern string) ([]row, error) {
 	if rowsErr != nil {
 		return nil, rowsErr
 	}
+
 	rows = slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.function()) })
 	if len(rows) == 0 {
 		return nil, fmt.Errorf("RUN=%s matches no benchmark: see the second field in packaging/bench/rows.txt", pattern)
@@ -116,7 +121,7 @@ func measure(rows []row, log io.Writer) (_ results, failed error) {
 }
 
 func describeRun() string {
-	commit, _ := exec.Command("git", "describe", "--always", "--dirty").Output() // none outside a clone
+	commit, _ := exec.Command("git", "describe", "--always", "--dirty").Output() // empty outside a git clone
 	return fmt.Sprintf("%s, commit %s, %d processors, %s", time.Now().Format(time.DateOnly),
 		cmp.Or(strings.TrimSpace(string(commit)), "unknown"), runtime.NumCPU(), runtime.Version())
 }

@@ -19,7 +19,7 @@ unmet goal alone does not. packaging/bench/rows.txt has each row's benchmark and
 
 `
 
-// number has three significant digits and no exponent. Zero is empty.
+// number formats a value with three significant digits and no exponent. It returns "" for zero.
 func number(value float64) string {
 	if value == 0 {
 		return ""
@@ -37,6 +37,7 @@ func page(rows []row, now, kept results) string {
 	head := []string{"figure", "median", "spread", "floor", "ratio", "kept", "goal"}
 	line(head...)
 	line(slices.Repeat([]string{"---"}, len(head))...)
+
 	for _, r := range rows {
 		f := now.Figures[r.name]
 		spread := ""
@@ -54,6 +55,7 @@ func page(rows []row, now, kept results) string {
 		if r.compare(f, kept.Figures[r.name]) != nil {
 			before += " FAILS"
 		}
+
 		line(r.name, cmp.Or(number(f.Median), "no")+" "+r.metric, spread, floor, number(f.Ratio), before, r.goalCell(f))
 	}
 	table.Flush()
@@ -73,6 +75,7 @@ func (r row) goalCell(f figure) string {
 		text = "ratio " + text
 		value = f.Ratio
 	}
+
 	if f.Rounds == 0 || r.worseBy(value, r.goal) > 1 {
 		return text + ": missed"
 	}

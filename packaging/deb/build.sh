@@ -8,7 +8,7 @@ set -euo pipefail
 : "${VERSION:?make package sets it}" "${ARCH:?}" "${DIR:?}"
 . packaging/stage/triplet.sh
 HERE=packaging/deb
-STAGE=$DIR/stage # one tree a package, as it will be installed
+STAGE=$DIR/stage # holds each package's files, laid out as they are installed
 umask 022
 
 main() {
@@ -29,7 +29,7 @@ pack() { # PACKAGE
   dpkg-deb --build --root-owner-group -Zgzip -z"${GZIP_LEVEL:-6}" "$tree" "$DIR/${1}_${VERSION}_$ARCH.deb" >/dev/null
 }
 
-write_control() { # PACKAGE: last, since it counts what is there
+write_control() { # PACKAGE: call it last, since it sums the staged files
   local tree=$STAGE/$1 size script glibc
   size=$(find "$tree/usr" -printf '%y %s\n' | awk '{ kib += $1 == "f" ? int(($2 + 1023) / 1024) : 1 } END { print kib }')
   glibc=$(packaging/stage/glibc.sh "$DIR")

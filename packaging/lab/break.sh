@@ -1,4 +1,4 @@
-# break.sh: make a machine sick, and repair it.
+# break.sh: inject faults into a machine, and undo them.
 #
 # A condition is WHAT:HOW, and is listed in the machine's file `broken` until `lab repair`; each boot applies it again.
 # Limits are set on the machine's own cgroups, processes and file systems, never on this computer. They are set and lifted
@@ -15,8 +15,9 @@ verb_break() { # MACHINE CONDITION …
     [[ $condition =~ ^(/(tmp|run|var)?:(full|no-inodes|read-only|hung)|(pids|memory):[0-9]+|(agent|uplink|all):(stalled|killed|no-fds)|(dbus|logind):(stalled|stopped)|systemd:stalled|(dns|nss):hung|fds:0)$ ]] ||
       die "unknown condition \"$condition\" (see: lab help)" 2
   done
+
   for condition in "${@:2}"; do
-    echo "$condition" >>"$STATE/machines/$1/broken" # first, so that `down` knows what to thaw
+    echo "$condition" >>"$STATE/machines/$1/broken" # list it first, so that `down` can undo a partial freeze
     apply_condition "$1" "${condition%:*}" "${condition#*:}"
   done
 }
@@ -65,6 +66,7 @@ verb_repair() {
   need_machine "${1:-}"
   [ -e "$list" ] || return 0
   mapfile -t conditions <"$list"
+
   thaw_disks "$1"
   lift_limits "$1"
   init_of "$1"
@@ -72,6 +74,7 @@ verb_repair() {
   rm "$list"
   [ -z "$reboot" ] || verb_reboot "$1"
   init_of "$1"
+
   for condition in "${conditions[@]}"; do
     case $condition in
       /*:full | /*:no-inodes) remove_filler "${condition%:*}" "${condition#*:}" ;;
@@ -79,6 +82,7 @@ verb_repair() {
       *:killed) revive_programs "${condition%:*}" ;;
     esac
   done
+
   for condition in "${conditions[@]}"; do # these write to the disk or start programs
     case $condition in
       *:stopped) on "$1" sh -c "systemctl --quiet unmask --runtime $(units_of "${condition%:*}") && systemctl start $(units_of "${condition%:*}")" ;;
@@ -141,7 +145,7 @@ revive_programs() { # PART
   done
 }
 
-# limit_fds MACHINE PART: the processes that run now can open no more files. The old limits are kept for lift_limits.
+# limit_fds MACHINE PART: stop the running processes from opening more files. The old limits are saved for lift_limits.
 limit_fds() {
   local pid free old
   for pid in $(processes_of "$1" "$2"); do
@@ -161,17 +165,17 @@ limited_cgroup() {
     return
   fi
   mkdir -p "$dir" || mkdir -p "$dir" # another lab's `down` may remove the empty parent
-  for _ in 1 2; do # the second time, for those that were started meanwhile
+  for _ in 1 2; do # the second pass catches processes started during the first
     for pid in $(processes_of "$1"); do { echo "$pid" >"$dir/cgroup.procs"; } 2>/dev/null || true; done
   done
   echo "$dir"
 }
 
-# limit_pids MACHINE FREE: with 0, not even a process that ends frees one
+# limit_pids MACHINE FREE: allow FREE more processes. With 0, none can start even after others exit.
 limit_pids() {
   local dir
   dir=$(limited_cgroup "$1" pids)
-  # A real machine can read its limit.
+  # Mount the pids controller inside the machine, so that it can read its limit as a real machine can.
   [[ ! -d /sys/fs/cgroup/pids || -e /proc/$INIT/root/sys/fs/cgroup/pids/tasks ]] ||
     nsenter -t "$INIT" -m -p -C mount -n --mkdir -t cgroup -o pids lab /sys/fs/cgroup/pids
   echo $(($2 == 0 ? 0 : $(<"$dir/pids.current") + $2)) >"$dir/pids.max"
@@ -194,15 +198,16 @@ lift_limits() { # MACHINE
   done
   file=/sys/fs/cgroup/memory/pim-lab/$LAB/$1/memory.limit_in_bytes
   [ ! -e "$file" ] || echo -1 >"$file"
+
   [ -e "$STATE/machines/$1/fds" ] || return 0
-  alive=$'\n'$(processes_of "$1")$'\n' # another process may have a dead one's pid
+  alive=$'\n'$(processes_of "$1")$'\n' # a saved PID may have been reused outside the machine
   while read -r pid old; do
     [[ $alive != *$'\n'$pid$'\n'* ]] || prlimit --pid "$pid" --nofile="$old:" 2>/dev/null || true
   done < <(tac "$STATE/machines/$1/fds")
   rm "$STATE/machines/$1/fds"
 }
 
-# hang_dns MACHINE: the names of other machines come from a server that never answers
+# hang_dns MACHINE: make lookups of other machines go to a DNS server that never answers
 hang_dns() {
   local etc=/proc/$INIT/root/etc
   if ! grep -qs "$BLACK_HOLE" "$etc/resolv.conf"; then

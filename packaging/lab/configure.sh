@@ -1,10 +1,10 @@
-# configure.sh: give each machine its name, address and keys, and each person their files on desk. Runs in the holder's
-# namespaces, before the machine boots. The keys made here exist as long as the lab, except RSA host keys.
+# configure.sh: give each machine its name, address and keys, and each user their files on desk. Runs in the holder's
+# namespaces, before the machine boots. The keys are deleted with the lab, except for the cached RSA host keys.
 # shellcheck shell=bash
 
-# make_network: make the bridge that connects all machines; the holder's end has the address GATEWAY. The bridge gets a
-# fixed hardware address. Otherwise it takes the lowest of its machines', and after a change nobody reaches it for a
-# minute.
+# make_network: create the bridge that connects all machines; the holder's end has the address GATEWAY. The bridge gets
+# a fixed MAC address. Otherwise it would use the lowest MAC among its ports, and be unreachable for a minute whenever
+# that changes.
 make_network() {
   ip -batch - <<NET
 link set lo up
@@ -14,7 +14,7 @@ link set lab up
 NET
 }
 
-# make_people_keys: make one key for each person and custodian. Custodians' keys are only for break-glass.
+# make_people_keys: make one key for each user and custodian. Custodians' keys are only for break-glass.
 make_people_keys() {
   local person custodian
   mkdir -m 700 "$STATE/keys"
@@ -44,17 +44,19 @@ configure_machine() {
   tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"
   printf 'address add %s/24 dev host0\nlink set host0 up\n' "$(address_of "$1")" >"$root/etc/lab-net"
   hosts_of "$1" >"$root/etc/hosts"
+
   make_host_keys "$1"
   echo "$1,$(address_of "$1") $(<"$root/etc/ssh/ssh_host_ed25519_key.pub")" >>"$STATE/known_hosts"
+
   if [ "$kind" = host ]; then
-    # Root has a password, as doctor wants it for the console. Nobody knows it. The file comes from the tree without
-    # our packages, because `lab renew --bare` keeps it.
+    # Give root a random password hash, because doctor expects a password for console login. Start from the shadow file
+    # without our packages' accounts, because `lab renew --bare` keeps this file.
     sed "s|^root:[^:]*|root:\$5\$lab\$$(head -c 33 /dev/urandom | base64 | tr + . | cut -c 1-43)|" \
       "$(tree_of "$1")/etc/shadow" >"$root/etc/shadow"
     for person in "${PEOPLE[@]}"; do
       cp "$STATE/keys/$person.pub" "$root/home/$person/.ssh/authorized_keys"
     done
-  elif has_shortcuts "$(system_of "$1")"; then # nobody logs in there
+  elif has_shortcuts "$(system_of "$1")"; then # only hosts need sshd, cron and atd
     ln -s /dev/null "$root/etc/systemd/system/ssh.service"
     [ -L "$root/etc/systemd/system/sshd.service" ] || ln -s /dev/null "$root/etc/systemd/system/sshd.service"
     ln -s /dev/null "$root/etc/systemd/system/cron.service"
@@ -86,6 +88,7 @@ configure_desk() {
     install -m 600 "$STATE/keys/$custodian" "$root/root/custodians/$custodian"
     install -m 644 "$STATE/keys/$custodian.pub" "$root/root/custodians/$custodian.pub"
   done
+
   for person in "${PEOPLE[@]}"; do
     uid=$(uid_of "$person")
     install -m 600 -o "$uid" -g "$uid" "$STATE/keys/$person" "$root/home/$person/.ssh/id_ed25519"
@@ -95,7 +98,7 @@ configure_desk() {
   done >"$root/etc/tmpfiles.d/lab-people.conf"
 }
 
-# write_hosts: print the names that every machine knows
+# write_hosts: print the /etc/hosts entries that all machines share
 write_hosts() {
   local machine
   echo "127.0.0.1 localhost"

@@ -88,8 +88,8 @@ UNIT
   ln -s ../lab-provider.service "$units/multi-user.target.wants/"
 }
 
-# configure_sssd ROOT: names are not case-sensitive, as with Active Directory. The host sees a change after a second,
-# and also an LDAP server that booted later than itself.
+# configure_sssd ROOT: set up sssd with case-insensitive names, as in Active Directory. Timeouts are one second, so the
+# host quickly sees directory changes, or an LDAP server that booted after it.
 configure_sssd() {
   install -D -m 644 -t "$1/etc/lab-directory" "$STATE/keys/ca.pem"
   install -m 600 /dev/stdin "$1/etc/sssd/sssd.conf" <<'CONF'
@@ -115,8 +115,8 @@ CONF
   ln -s /usr/lib/systemd/system/sssd.service "$1/etc/systemd/system/multi-user.target.wants/"
 }
 
-# configure_browsers ROOT: the directory's people get an account on desk, with an ssh-agent and without a key. It is a
-# local account, so that a leaver still has their computer.
+# configure_browsers ROOT: give each directory user an account on desk, with an ssh-agent but no key. The accounts are
+# local, so that they still work after a user is removed from the directory.
 configure_browsers() {
   local units=$1/etc/systemd/system person uid
   install -D -m 644 -t "$1/etc/lab-directory" "$STATE/keys/ca.pem"
@@ -131,7 +131,7 @@ configure_browsers() {
   done
 }
 
-# hush_sssd CMD …: in a tree with sssd's tools, each useradd complains twice that sssd has never run
+# hush_sssd CMD …: run CMD, and hide useradd's warnings that sssd has never run
 hush_sssd() { "$@" 2> >(exec grep --line-buffered -vE "^\[sss_cache\]|was SSSD configured" >&2 7>&- 8>&-); }
 
 # await_directory: wait until the provider answers, and each running host with sssd has reached the directory

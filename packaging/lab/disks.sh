@@ -30,15 +30,18 @@ verb__mount() {
   rm -rf "$own"/upper/.lab-* # mounting an overlay needs space; break_again fills it again
   mkdir -p "$own"/{upper,work}
   mount -t overlay lab -o "noatime,lowerdir=$root,upperdir=$own/upper,workdir=$own/work,redirect_dir=on" "$root"
+
   mount_image "$1" /var "$root/var" -d "$root/var"
   mount_image "$1" /tmp "$root/tmp"
   chmod 1777 "$root/tmp"
+
   rm -f "$(image_of "$1" /run)"
   if grep -qw /run "$STATE/machines/$1/disks"; then
     mount_image "$1" /run "$root/run"
   else
     mount -t tmpfs -o mode=755,nosuid,nodev,size=128m,nr_inodes=4096 lab "$root/run"
   fi
+
   for dir in / /tmp /var; do
     ! is_broken "$1" "$dir:read-only" || mount -o remount,ro "$root$dir"
   done
@@ -77,6 +80,7 @@ break_disk() {
   case $3 in
     read-only | hung) [ -n "$device" ] || die "$2 on $1 is a tmpfs, which cannot be $3; try: lab disks $1 --run" 2 ;;
   esac
+
   [[ $2 != /tmp || ! -e $filler ]] || chattr -R -i "$filler"
   case $3 in
     full) fill_blocks "$filler" ;;
@@ -84,7 +88,7 @@ break_disk() {
     read-only) sync -f "/proc/$INIT/root$2" && echo lab >"/sys/fs/ext4/${device##*/}/trigger_fs_error" ;;
     hung) freeze_device "$device" --freeze ;;
   esac
-  # A boot empties /tmp.
+  # Make the filler immutable, so that it survives the cleaning of /tmp at boot.
   [[ $2 != /tmp || ! -e $filler ]] || chattr -R +i "$filler"
 }
 
@@ -110,14 +114,14 @@ remove_filler() { # DIR full|no-inodes
   rm -rf "$filler"
 }
 
-# freeze_device DEVICE --freeze|--unfreeze: it mounts the device again, so it needs no process of the lab to be alive
+# freeze_device DEVICE --freeze|--unfreeze: run fsfreeze on a new mount of DEVICE, which works even if the lab is dead
 freeze_device() {
   # shellcheck disable=SC2016
   unshare --mount sh -c 'mount -n -t ext4 "$0" /mnt && fsfreeze "$1" /mnt' "$1" "$2"
 }
 
-# thaw_disks [MACHINE]: let the hung file systems of a machine, or of all, go on. A process that waits for one ignores
-# even SIGKILL.
+# thaw_disks [MACHINE]: unfreeze the hung file systems of one or all machines. A process that is blocked on a frozen
+# file system ignores even SIGKILL.
 thaw_disks() {
   local list machine condition device
   for list in "$STATE"/machines/${1:-*}/broken; do

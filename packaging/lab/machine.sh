@@ -23,7 +23,7 @@ join_cgroup() { # NAME: this process moves to the lab's cgroup of that name
 boot() {
   local hierarchy=SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 mount=:
   [ ! -e "$STATE/machines/$1/disks" ] || mount="LAB=$LAB ${HERE@Q}/lab _mount $1"
-  [ ! -e "$STATE/machines/$1/hybrid" ] || hierarchy=LAB=hybrid # nspawn's own choice on a hybrid machine
+  [ ! -e "$STATE/machines/$1/hybrid" ] || hierarchy=LAB=hybrid # a dummy variable, so that nspawn chooses
   (
     exec 8>&- 9>&-
     join_cgroup "$1"
@@ -42,7 +42,7 @@ await_boot() {
   local deadline=$((SECONDS + 60))
   for machine; do
     dir=$CGROUP/$machine/payload/system.slice/lab.service
-    until { read -r _ <"$dir/cgroup.procs"; } 2>/dev/null; do # by the shell itself: many labs wait side by side
+    until { read -r _ <"$dir/cgroup.procs"; } 2>/dev/null; do # no fork, since many labs poll at once
       [ $SECONDS -lt $deadline ] || die "$machine did not boot: $(tail -n 5 "$STATE/machines/$machine/console")"
       pause 0.1
     done
@@ -92,7 +92,7 @@ verb_kill() { # MACHINE [--machine]
 }
 
 turn_off() { # MACHINE
-  link "$1" down 2>/dev/null || true # a dead machine says no goodbye on its connections
+  link "$1" down 2>/dev/null || true # disconnect first, so that peers get no FIN or RST
   kill_cgroup "$1"
   within ip link delete "vb-$1" 2>/dev/null || true
 }
@@ -109,13 +109,13 @@ verb_poweroff() { # MACHINE
   turn_off "$1"
 }
 
-verb_reboot() { # MACHINE: as after a power failure
+verb_reboot() { # MACHINE: hard reset, without a clean shutdown
   need_machine "${1:-}"
   turn_off "$1"
   verb_start "$1"
 }
 
-# daemon_of MACHINE: pim-ssh's units on such a machine, the socket first
+# daemon_of MACHINE: print the systemd units of the machine's daemon, the socket first
 daemon_of() {
   case $(kind_of "$1") in
     broker) echo pim-brokerd.service ;;
@@ -151,6 +151,7 @@ verb_start() {
     break_again "$1"
     return
   fi
+
   [ "$(kind_of "$1")" != desk ] || return 0
   units=$(daemon_of "$1")
   # shellcheck disable=SC2086
@@ -174,9 +175,11 @@ kill_cgroup() {
     [ $SECONDS -lt $deadline ] || die "SIGKILL did not end the processes in $dir"
     pause 0.02
   done
+
   for dir in "${CGROUPS[@]}" "${LIMITS[@]}"; do
     dir=$dir/pim-lab/$LAB${1:+/$1}
-    until [ ! -d "$dir" ] || find "$dir" -depth -type d -exec rmdir {} + 2>/dev/null; do # a dying mkdir may still add one
+    # Retry, in case a killed mkdir still adds a directory.
+    until [ ! -d "$dir" ] || find "$dir" -depth -type d -exec rmdir {} + 2>/dev/null; do
       [ $SECONDS -lt $deadline ] || die "cannot remove $dir"
       pause 0.02
     done
@@ -211,7 +214,7 @@ status_of() { # MACHINE: one JSON object
     "$1" "$(kind_of "$1")" "$(address_of "$1")" $power $network "$daemon" "${INIT:-null}"
 }
 
-table() { # of those objects
+table() { # format the JSON lines from status_of as a table
   printf '%-9s %-8s %-12s %-6s %-8s %-9s %s\n' machine kind address power network daemon init
   local line
   while IFS= read -r line; do

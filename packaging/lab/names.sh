@@ -1,15 +1,15 @@
-# names.sh: a lab's machines and people, and the paths of its files. All other files use it.
+# names.sh: a lab's machines and users, and the paths of its files. All other files use it.
 # shellcheck shell=bash disable=SC2034
 LAB=${LAB:-pim}
 REPO=${HERE%/packaging/lab}
 LAB_CACHE=${LAB_CACHE:-$REPO/.cache/lab}
-STATE=/run/pim-lab/$LAB     # the lab's files: one directory per machine, and:
-DISKS=$STATE/disks          # …the machines' trees: a tmpfs mounted in the holder's mount namespace only
+STATE=/run/pim-lab/$LAB     # the lab's state, with one directory per machine
+DISKS=$STATE/disks          # the machines' root file systems, on a tmpfs in the holder's mount namespace
 
 PEOPLE=(alice erin bob carol gwen dave frank mallory)
 DIRECTORY_PEOPLE=(zoe yann xavier wanda victor) # not in the policy; on desk only, and only with --directory
-CUSTODIANS=(c1 c2 c3)       # of break-glass keys: their files lie in /root/custodians on desk
-FIRST_UID=1001              # people's uids, in that order, the same on every machine
+CUSTODIANS=(c1 c2 c3)       # their break-glass keys are in /root/custodians on desk
+FIRST_UID=1001              # users get consecutive UIDs from here, the same on every machine
 GATEWAY=10.77.0.1           # every lab has its own network namespace, so all use the same addresses
 LDAP_ADDRESS=10.77.0.202    # the second address of idp
 LAB_BROWSER=/usr/local/bin/lab-browser # on desk, with --directory
@@ -23,12 +23,12 @@ fi
 CGROUP=${CGROUPS[0]}/pim-lab/$LAB
 LIMITS=(/sys/fs/cgroup/{pids,memory}) # where `lab break` sets limits if these controllers belong to cgroup v1
 
-die() { # WHAT [CODE]: say it and give up
+die() { # MESSAGE [CODE]: print the message and exit
   echo "lab: $1" >&2
   exit "${2:-1}"
 }
 
-pause() { # SECONDS: sleep, without a program's start: nothing ever comes through a pipe of which we hold both ends
+pause() { # SECONDS: sleep without running a program, by reading from an empty pipe until the timeout
   local pipe
   exec {pipe}<> <(:)
   read -rt "$1" -u "$pipe" || true
@@ -62,7 +62,7 @@ kind_of() {
   esac
 }
 
-# system_of MACHINE: one of systems.sh
+# system_of MACHINE: print the name of its operating system, as defined in systems.sh
 system_of() {
   if [ -e "$STATE/machines/$1/system" ]; then cat "$STATE/machines/$1/system"; else echo bookworm; fi
 }
@@ -81,7 +81,7 @@ hosts_of() {
   sed "s/^.* $1\$/127.0.1.1 $1/" "$STATE/hosts"
 }
 
-# tree_of MACHINE: the tree of its system
+# tree_of MACHINE: print the path of the shared root file system for its operating system
 tree_of() {
   cat "$STATE/tree-$(system_of "$1")"
 }
@@ -115,7 +115,7 @@ is_stock() { [ -e "$STATE/machines/$1/stock" ]; } # MACHINE: a host without pim-
 
 has_directory() { [ -d "$STATE/machines/idp" ]; }
 
-need_machine() { # MACHINE: it is one of this lab's
+need_machine() { # MACHINE: exit unless this lab has that machine
   [ -d "$STATE" ] || die "lab $LAB is not up: $0 up"
   [[ $1 =~ ^[a-z0-9]+$ && -d $STATE/machines/$1 ]] || die "lab $LAB has no machine \"$1\": $(machines | tr '\n' ' ')" 2
 }

@@ -2,14 +2,15 @@
 # manual.
 # shellcheck shell=bash
 
-# install_layers: install pim-ssh's packages once for each kind of machine, as an overlay over its tree. Cached.
-# LAB_PACKAGED is set when the caller has already made the packages. $STATE/packaged exists if compile_meanwhile has.
+# install_layers: install pim-ssh's packages once for each kind of machine, in a cached overlay layer. It builds the
+# packages first, unless the caller has (LAB_PACKAGED is set) or compile_meanwhile has ($STATE/packaged exists).
 install_layers() {
   local layers machine name portable='' jobs=() names=' '
   exec 8>"$LAB_CACHE/build.lock"
   flock 8
   [ -n "${LAB_PACKAGED:-}" ] || rm "$STATE/packaged" 2>/dev/null || make -s -C "$REPO" package 8>&-
   layers=$LAB_CACHE/layers-$(digest "$(<"$HERE/pim.sh") $(sha256sum <"$REPO/build/packaged")")
+
   while read -r machine; do
     [ "$(kind_of "$machine")" != provider ] || continue
     ! is_stock "$machine" || continue
@@ -18,7 +19,7 @@ install_layers() {
     [ "$names" != ' ' ] || echo "lab: installing pim-ssh's packages (once)" >&2
     names+="$name "
     describe_system "$(system_of "$machine")"
-    if [ "$FORMAT" != deb ] && [ -z "$portable" ]; then # made of the same files as the others, so the digest covers them
+    if [ "$FORMAT" != deb ] && [ -z "$portable" ]; then # built from the same sources, so the digest covers these too
       make -s -C "$REPO" portable 8>&- </dev/null
       portable=y
     fi
@@ -26,12 +27,13 @@ install_layers() {
     jobs+=($!)
   done < <(machines)
   await "${jobs[@]}"
+
   ln -s "$layers" "$STATE/layers"
   forget_old_layers
   exec 8>&-
 }
 
-# make_layer MACHINE LAYERS: runs in its own mount namespace
+# make_layer MACHINE LAYERS: install the machine's packages into a new layer. Runs in its own mount namespace.
 make_layer() {
   local package packages install layer root
   layer=$2/$(layer_of "$1")
@@ -41,6 +43,7 @@ make_layer() {
     host) packages=(pim-ssh-host pim-ssh) ;;
     desk) packages=(pim-ssh) ;;
   esac
+
   mkdir -p "$layer.made"
   mount -t tmpfs -o mode=755 lab "$layer.made"
   mkdir "$layer.made/"{upper,work,root}
@@ -48,6 +51,7 @@ make_layer() {
   mount -t tmpfs lab "$root/run"
   mount -t tmpfs lab "$root/tmp"
   mount -t proc proc "$root/proc"
+
   describe_system "$(system_of "$1")"
   install='dpkg --force-unsafe-io -i /tmp/*.deb'
   for package in "${packages[@]}"; do
@@ -60,9 +64,11 @@ make_layer() {
         ;;
     esac
   done
+
   # The pid namespace ends what the packages' scripts leave running.
   env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
     unshare --pid --fork chroot "$root" sh -c "$install" >"$layer.log" 2>&1 || die "${packages[*]}: $(tail -n 5 "$layer.log")"
+
   umount -R "$root"
   rm -rf "$layer.part"
   cp -a "$layer.made/upper" "$layer.part"
@@ -80,8 +86,8 @@ forget_old_layers() {
   done
 }
 
-# set_up_pim: start the brokers with a policy, let people join and hosts enforce. Does nothing in a lab without a
-# broker.
+# set_up_pim: start the brokers with a policy, join the users, and make the hosts enforce. Does nothing in a lab without
+# a broker.
 set_up_pim() {
   local machine person people=("${PEOPLE[@]}") jobs=()
   [ -d "$STATE/machines/b1" ] || return 0
@@ -89,12 +95,14 @@ set_up_pim() {
   put desk dave policy.yaml <"$STATE/policy"
   as dave pim-ssh policy sign policy.yaml --first --yes -o chain
   as dave cat chain >"$STATE/chain"
+
   while read -r machine; do
     [ "$(kind_of "$machine")" = broker ] || continue
     set_up_broker "$machine" &
     jobs+=($!)
   done < <(machines)
   await "${jobs[@]}"
+
   jobs=()
   on desk install -m 644 /dev/stdin /srv/chain <"$STATE/chain"
   ! has_directory || people+=("${DIRECTORY_PEOPLE[@]}")
@@ -103,6 +111,7 @@ set_up_pim() {
     jobs+=($!)
   done
   await "${jobs[@]}"
+
   jobs=()
   while read -r machine; do
     [ "$(kind_of "$machine")" = host ] || continue
@@ -114,8 +123,8 @@ set_up_pim() {
   await_reports "${#jobs[@]}"
 }
 
-# await_reports HOSTS: wait until the record says that all hosts enforce. A copy of the lab from before that would
-# start with a record in which they observe.
+# await_reports HOSTS: wait until the audit log shows that all hosts enforce. A lab saved before that would start with
+# an audit log that shows them in observe mode.
 await_reports() {
   local deadline=$((SECONDS + 60))
   until [ "$(as frank pim-ssh audit list 2>/dev/null | sed -n 's/.* HostReported  *\([^ ]*\) .*enforcing, version .*/\1/p' | sort -u | wc -l)" = "$1" ]; do
@@ -140,7 +149,7 @@ set_up_host() { # MACHINE
   on "$1" pim-hostd enforce
 }
 
-# fill_policy: put the keys of people, custodians, brokers and recordings into the policy template
+# fill_policy: put the keys of users, custodians, brokers and recordings into the policy template
 fill_policy() {
   local policy person machine stanzas='' stanza
   policy=$(<"$STATE/policy.yaml")$'\n'
@@ -149,6 +158,7 @@ fill_policy() {
   for person in "${PEOPLE[@]}" "${CUSTODIANS[@]}"; do
     policy=${policy//"@$person@"/"$(<"$STATE/keys/$person.pub")"}
   done
+
   while read -r machine; do
     [ "$(kind_of "$machine")" = broker ] || continue
     stanza=$(on "$machine" pim-brokerd init --name "$machine" --address "$machine:7443")
@@ -165,7 +175,7 @@ put() { # MACHINE ACCOUNT NAME: stdin becomes a file in the account's home
   "$HERE/lab" exec "$1" --as "$2" -- install -m 600 /dev/stdin "$3"
 }
 
-await() { # PID …: all of them, and all well
+await() { # PID …: wait for each process, and fail if any of them fails
   local pid
   for pid; do wait "$pid"; done
 }

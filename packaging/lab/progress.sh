@@ -16,6 +16,7 @@ print_progress() {
     compiled=$sources
     [ -e "$3.done" ] || compiled=$(grep -cs '^[a-z]' "$3") || true
     [ "$compiled" -le "$sources" ] || compiled=$sources
+
     reached=$((fetched + ${unpacked:-0} + ${installed:-0} + compiled)) all=$((3 * debs + sources))
     line="lab: $((100 * reached / all)) % done"
     if [ -t 2 ]; then
@@ -27,6 +28,6 @@ print_progress() {
   done
 }
 
-lines() { # FILE: how many it has; 0 if there is none
+lines() { # FILE: print its number of lines, or 0 if it does not exist
   if [ -f "$1" ]; then wc -l <"$1"; else echo 0; fi
 }

@@ -26,11 +26,11 @@ verb_renew() { # MACHINE [--new|--bare]
   within "$HERE/lab" _build renew "$1" "$from"
 }
 
-need_idle() { # elsewhere a machine's first disk was used, or stands on a saved one
+need_idle() { # without --idle, the initial disks are already used or based on a saved lab
   [ -e "$STATE/idle" ] || die "lab renew works only in a lab that was started with --idle" 2
 }
 
-freeze_machine() { # MACHINE 1|0: stop everything there, or let it go on
+freeze_machine() { # MACHINE 1|0: freeze or thaw all of its processes
   local dir=$CGROUP/$1
   echo "$2" >"$dir/cgroup.freeze"
   until grep -q "frozen $2" "$dir/cgroup.events"; do pause 0.01; done
@@ -51,7 +51,7 @@ keep_disk() {
 renew_disk() {
   local disk=$DISKS/$1 layer lower
   layer=$STATE/layers/$(layer_of "$1")
-  [ -d "$disk/configured" ] || cp -a "$disk/upper" "$disk/configured" # it has never been on
+  [ -d "$disk/configured" ] || cp -a "$disk/upper" "$disk/configured" # first renewal: the disk is still unused
   case $2 in
     kept) lower=$disk/kept:$disk/configured:$layer ;;
     new) lower=$disk/configured:$layer ;;

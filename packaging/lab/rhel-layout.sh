@@ -1,6 +1,6 @@
 #!/bin/bash
-# rhel-layout.sh TREE: arrange a tree of Debian 13 as the RHEL family is. The programs stay Debian's. It gets RHEL's PAM
-# services over authselect's stacks, sshd's units and drop-ins, lib64, and an rpm database that names what it has.
+# rhel-layout.sh TREE: make a Debian 13 tree look like RHEL, while keeping Debian's programs. It gets RHEL's PAM
+# services with authselect, RHEL's sshd units and drop-ins, lib64, and a stub rpm database.
 set -euo pipefail
 cd "$1"
 MULTIARCH=$(uname -m)-linux-gnu
@@ -85,10 +85,12 @@ Restart=on-failure
 WantedBy=multi-user.target
 UNIT
   ln -s /usr/lib/systemd/system/sshd.service etc/systemd/system/multi-user.target.wants/
+
   echo 'OPTIONS="-u0"' | put etc/sysconfig/sshd # as in cloud images
   mkdir -p usr/share/empty.sshd usr/libexec/openssh
   ln -s ../../lib/openssh/sshd-session usr/libexec/openssh/
   echo 'd /run/sshd 0755 root root -' | put usr/lib/tmpfiles.d/lab-sshd.conf # Debian's sshd has that path built in
+
   printf '%s\n' 'Include /etc/ssh/sshd_config.d/*.conf' 'AuthorizedKeysFile .ssh/authorized_keys' \
     'Subsystem sftp /usr/lib/openssh/sftp-server' >etc/ssh/sshd_config
   printf '%s\n' 'Include /etc/crypto-policies/back-ends/opensshserver.config' 'SyslogFacility AUTHPRIV' \
@@ -116,7 +118,7 @@ arrange_sudo_and_cron() {
   echo >etc/at.deny
 }
 
-# fill_rpm_database: one package stands for those of RHEL 9 that ours require, and owns the setuid programs.
+# fill_rpm_database: register a dummy package that provides our RHEL 9 dependencies and owns the setuid programs.
 fill_rpm_database() {
   put tmp/base.spec <<SPEC
 Name: lab-base

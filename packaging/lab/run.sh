@@ -37,15 +37,18 @@ run_in() { # MACHINE [--as ACCOUNT] [-t] -- CMD …   with ENV
   done
   shift
   [ $# -gt 0 ] || die "no command after --" 2
+
   init_of "$machine"
   [ -n "$INIT" ] || die "$machine is off: lab start $machine"
   account_in "$machine" "$account"
+
   local dir
   for dir in "${CGROUPS[@]}"; do
     dir=$dir/pim-lab/$LAB/$machine/payload
     [ ! -d "$dir/system.slice/lab.service" ] || dir=$dir/system.slice/lab.service
     echo "$BASHPID" >"$dir/cgroup.procs"
   done
+
   [ -z "$terminal" ] || set -- script -q -e -c "$(printf '%q ' "$@")" /dev/null
   umask 022
   ulimit -Sn 1024

@@ -2,14 +2,16 @@
 # saved disk is a read-only layer of its tree. The copy is beside the package layers that it needs, and is removed with
 # them.
 # shellcheck shell=bash
-SAVED_FOR=$((6 * 3600)) # seconds; after a longer pause, brokers and hosts would begin with much that is over
+SAVED_FOR=$((6 * 3600)) # seconds; an older copy would boot with too much expired state
 
-# shape: a name for the settings that the copy depends on. The name of the layers' directory covers the packages.
+# shape: print a digest of the lab's configuration. It omits the packages, whose digest is in the layers' directory
+# name.
 shape() {
   digest "$(machines) $(cd "$STATE/machines" && echo ./*/hybrid ./*/stock && grep -rs --include=system . | sort) $(cat "$STATE"/tree-*) $(<"$STATE/policy.yaml") $(cat "$HERE"/{saved,configure,names,directory}.sh "$HERE"/directory/*)"
 }
 
-# set_up: boot the lab from its shape's copy. The first lab of a shape is set up and makes the copy; others wait for it.
+# set_up: boot the lab from the saved copy for its configuration. If there is no recent copy, set up pim-ssh and save
+# one, while other labs with the same configuration wait.
 set_up() {
   local copy
   copy=$(readlink "$STATE/layers")/up-$(shape)
@@ -21,9 +23,10 @@ set_up() {
     within "$HERE/lab" _build lab
     return
   fi
+
   echo "lab: booting $(machines | wc -l) machines and setting up pim-ssh on them (about ten seconds, the first time only)" >&2
   within "$HERE/lab" _build lab 7>&-
-  set_up_pim >"$STATE/setup.log" 2>&1 7>&- & # a job, because before || it would continue after an error
+  set_up_pim >"$STATE/setup.log" 2>&1 7>&- & # in the background, because || would disable set -e
   wait $! || die "pim-ssh could not be set up: $(tail -n 20 "$STATE/setup.log")"
   save "$copy" 7>&-
   exec 7>&-

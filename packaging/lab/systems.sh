@@ -19,7 +19,7 @@ describe_system() {
   SUITE=$1 BASE=$1 PACKAGES=$COMMON_PACKAGES ADAPTER='' FORMAT=deb
   case $1 in
     bookworm) PACKAGES+=,opendoas ;;
-    # With what Ubuntu has in apt's hook, what Ansible needs, what the CIS benchmark asks for, and mosh.
+    # Adds Ubuntu's apt hook (needrestart), the packages that Ansible and the CIS benchmark need, and mosh.
     trixie) PACKAGES+=,opendoas,login,needrestart,pkexec,python3,python3-apt,sudo-rs,libpam-pwquality,mosh ;;
     bullseye) FORMAT=portable-deb ;;
     forky | sudo-rs)

@@ -26,6 +26,7 @@ ensure_tree() {
   has_shortcuts "$1" || name=$1.full
   base=$LAB_CACHE/$BASE/base-$(digest "$SUITE $PACKAGES")
   TREE=$LAB_CACHE/$BASE/$name-$(digest "$base $(cat "$HERE/tree.sh" ${ADAPTER:+"$HERE/$ADAPTER"}) ${PEOPLE[*]} $FIRST_UID")
+
   mkdir -p "$LAB_CACHE/$BASE"
   exec 8>"$LAB_CACHE/$BASE.lock"
   flock -s 8
@@ -43,15 +44,17 @@ ensure_tree() {
 digest() { printf %s "$1" | sha256sum | cut -c1-12; }
 
 build_base() { # DIR
-  local debs=$LAB_CACHE/$BASE/debs built=$LAB_CACHE/$BASE/package.log try=1 # what one try fetched, the next need not
+  local debs=$LAB_CACHE/$BASE/debs built=$LAB_CACHE/$BASE/package.log try=1 # downloads are reused across retries
   echo "lab: installing Debian $SUITE into $1 and compiling pim-ssh (about two minutes, once)" >&2
   local merged=() # Debian 11's installer merges /usr, and mmdebstrap does not
   # shellcheck disable=SC2016
   [ "$SUITE" != bullseye ] || merged=(--setup-hook='for dir in bin sbin lib lib64; do mkdir -p "$1/usr/$dir" && ln -s "usr/$dir" "$1/$dir"; done')
+
   mkdir -p "$debs"
   compile_meanwhile "$built" &
   print_progress "$1" "$debs" "$built" &
   local teller=$!
+
   fetch "$debs"
   until
     rm -rf "$1.part"
@@ -63,6 +66,7 @@ build_base() { # DIR
   do
     [ $((try++)) -lt 3 ] || die "mmdebstrap: $(tail -n 3 "$1.log") (all of it: $1.log; another mirror: LAB_MIRROR=URL)"
   done
+
   kill $teller
   rm -rf "$debs" "$1.part"/etc/ssh/ssh_host_*
   mv "$1.part" "$1"

@@ -11,6 +11,7 @@ verb_up() {
   # Without a trap, bash ignores an interrupt while it waits for a program that the interrupt does not end.
   trap 'exit 130' INT
   trap 'exit 143' TERM HUP
+
   local brokers=1 hosts=2 bare='' policy='' directory='' hybrid='' keep='' idle='' unrecorded='' off=() stock=() systems=() choice machine
   while [ $# -gt 0 ]; do
     case $1 in
@@ -30,17 +31,20 @@ verb_up() {
       *) die "lab up: unknown option \"$1\" (see: lab help)" 2 ;;
     esac
   done
+
   [[ $brokers =~ ^[0-9]$ && $hosts =~ ^[0-9]{1,2}$ ]] || die "at most 9 brokers and 99 hosts" 2
   for choice in "${systems[@]}"; do
     [[ $choice == ?*=?* ]] || die "lab up: --system takes MACHINE=NAME, such as db1=forky, not \"$choice\"" 2
     (describe_system "${choice#*=}")
   done
+
   need_programs
   lock
   if [ -e "$STATE/ready" ]; then
     echo "lab $LAB is up already; another one: LAB=name $0 up; a fresh one: $0 down first" >&2
     return
   fi
+
   trap 'undo_up $?' EXIT
   remove_lab
   make_directories
@@ -49,6 +53,7 @@ verb_up() {
   plan "$bare" "${policy:-$HERE/${directory:+directory/}policy.yaml}" "$hybrid"
   [[ -z $unrecorded || -n $bare ]] || sed -i '/^  # .lab up --unrecorded/,$d' "$STATE/policy.yaml"
   [ -z "$idle" ] || touch "$STATE/idle"
+
   for machine in "${off[@]}"; do
     need_machine "$machine"
     touch "$STATE/machines/$machine/off"
@@ -61,12 +66,14 @@ verb_up() {
     need_machine "${choice%%=*}"
     echo "${choice#*=}" >"$STATE/machines/${choice%%=*}/system"
   done
+
   build </dev/null 9>&- &
   if ! wait $!; then
     [ -n "$keep" ] || exit 1
     trap - EXIT
     die "setting up failed; the machines are left running"
   fi
+
   touch "$STATE/ready"
   trap - EXIT INT TERM HUP
   kill_cgroup up
@@ -80,7 +87,7 @@ need_programs() {
   done
 }
 
-lock() { # until this process ends; who had it before may have removed the file, then its successor counts
+lock() { # hold the lab's lock until exit; retry if the previous holder deleted the lock file
   LOCK=$LAB_CACHE/lab-$LAB.lock
   mkdir -p "$LAB_CACHE"
   until [ "$LOCK" -ef /dev/fd/9 ]; do
@@ -135,6 +142,7 @@ build() {
   for system in $(for machine in $(machines); do system_of "$machine"; done | sort -u); do
     if [ "$system" = directory ]; then hush_sssd ensure_tree directory; else ensure_tree "$system"; fi
   done
+
   [ ! -e "$STATE/policy.yaml" ] || install_layers
   start_holder
   if [ -e "$STATE/policy.yaml" ] && [ -d "$STATE/machines/b1" ] && [ ! -e "$STATE/idle" ]; then
@@ -142,7 +150,8 @@ build() {
   else # without a broker that runs there is nothing to set up
     within "$HERE/lab" _build lab
   fi
-  while read -r machine; do # who had to be on until now
+
+  while read -r machine; do # machines given with --off had to run during setup
     [ ! -e "$STATE/machines/$machine/off" ] || turn_off "$machine"
   done < <(machines)
 }
@@ -159,7 +168,7 @@ start_holder() {
   echo $pid >"$STATE/holder"
 }
 
-verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE FROM: what must run in the holder's namespaces; layer MACHINE LAYERS: in its own
+verb__build() { # VERB [ARG …]: internal steps that run in the holder's namespaces, or for `layer` in a new mount namespace
   local machine booted=()
   case $1 in
     boot) boot "$2"; await_boot "$2"; return ;;
@@ -168,12 +177,14 @@ verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE F
     renew) renew_disk "$2" "$3"; boot "$2"; await_boot "$2"; return ;;
     layer) make_layer "${@:2}"; return ;;
   esac
+
   . "$HERE/configure.sh"
   ! compgen -G "$STATE/machines/*/hybrid" >/dev/null || [ ${#CGROUPS[@]} = 2 ] || make_hybrid
   mkdir "$DISKS"
   mount -t tmpfs -o mode=755 lab "$DISKS"
   make_room
   make_network
+
   if [ -e "$STATE/saved" ]; then
     cp -a "$STATE/saved/state/." "$STATE/"
     while read -r machine; do mount_tree "$machine"; done < <(machines)
@@ -184,11 +195,13 @@ verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE F
     configure_desk
     ! has_directory || configure_directory
   fi
+
   if [ -e "$STATE/idle" ]; then
     boot desk
     await_boot desk
     return
   fi
+
   while read -r machine; do
     [ ! -e "$STATE/saved" ] || [ ! -e "$STATE/machines/$machine/off" ] || continue
     boot "$machine"
@@ -225,7 +238,7 @@ unmake_hybrid() {
 
 verb_down() {
   [ $# = 0 ] || die "lab down takes no argument" 2
-  kill_cgroup   # before the lock: an `up` under way ends here
+  kill_cgroup   # kill first, since a running `up` holds the lock
   lock
   remove_lab
   rm -f "$LOCK"

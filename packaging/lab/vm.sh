@@ -1,7 +1,8 @@
 # vm.sh: boot a machine again as a virtual one, with Debian's kernel and SELinux enforcing. qemu emulates the processor.
 #
-# The machine keeps its address on the lab's bridge, and its disk is a copy. `lab exec` does not reach it. In its
-# directory, the socket terminal leads to a serial line where root is logged in, and console has the kernel's messages.
+# The machine keeps its address on the lab's bridge, and boots from a copy of its disk. `lab exec` does not reach it. In
+# its state directory, the socket `terminal` is a serial line with a root shell, and the file `console` has the kernel's
+# messages.
 # shellcheck shell=bash
 
 verb_vm() { # MACHINE
@@ -35,10 +36,11 @@ adapt_to_qemu() { # ROOT
   for unit in modprobe@.service kmod-static-nodes.service; do
     ln -sf /dev/null "$units/$unit"
   done
-  # With further units that name an sshd, each of the agent's checks asks systemd about all services.
+  # Remove the extra sshd units, which would make each of the agent's checks query systemd about all services.
   rm "$1"/usr/lib/systemd/system/sshd{@,-keygen}.service "$1/usr/lib/systemd/system-generators/systemd-ssh-generator"
-  # Each daemon-reload takes seconds, and more with each unit.
+  # Remove unneeded units, because each daemon-reload takes seconds under emulation.
   rm -rf "$1"/usr/lib/systemd/system/{,*.wants/}{initrd*,sys-kernel-*,dev-mqueue*,*{pcr,tpm2,hibernate,sysext,confext,udev,hwdb,pstore,binfmt,ask-password}*}.*
+
   mkdir "$units/lab-net.service.d"
   printf '[Service]\nExecStartPre=/usr/sbin/modprobe virtio_net\n' >"$units/lab-net.service.d/vm.conf"
   cat >"$units/lab-terminal.service" <<'UNIT'
@@ -52,8 +54,8 @@ UNIT
   ln -s ../lab-terminal.service "$units/multi-user.target.wants/"
 }
 
-# start_qemu MACHINE DISK: it boots when somebody connects to the socket terminal. The kernel drives NVMe without a
-# module, so it needs no initial file system. It prints every denial of SELinux.
+# start_qemu MACHINE DISK: start qemu, which boots once a client connects to the `terminal` socket. The NVMe driver is
+# built in, so no initramfs is needed. The kernel logs every SELinux denial.
 start_qemu() {
   local dir=$STATE/machines/$1
   local options='root=/dev/nvme0n1 rootwait rw console=ttyS0 loglevel=6 security=selinux sysctl.kernel.printk_ratelimit=0'
@@ -61,9 +63,10 @@ start_qemu() {
   options+=' norandmaps mitigations=off init_on_alloc=0 preempt=none cryptomgr.notests no_timer_check systemd.show_status=error'
   ip tuntap add "vb-$1" mode tap
   ip link set "vb-$1" master lab up
+
   (
     join_cgroup "$1"
-    # The machine's time limits are made for a real processor, so qemu goes before all else on this computer.
+    # Timeouts in the guest assume a real processor, so run qemu at high priority.
     # shellcheck disable=SC2016
     exec setsid sh -c '{ echo -15 >/proc/self/autogroup; } 2>/dev/null; exec nice -n -15 "$@"' qemu \
       qemu-system-x86_64 -accel tcg -machine q35 -m 1G -nodefaults -display none -no-reboot \
@@ -74,7 +77,7 @@ start_qemu() {
   ) &
 }
 
-# forget_neighbour MACHINE: it has another hardware address now
+# forget_neighbour MACHINE: flush it from every machine's ARP cache, because its MAC address has changed
 forget_neighbour() {
   local other
   while read -r other; do

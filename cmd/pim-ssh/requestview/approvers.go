@@ -21,7 +21,7 @@ func NeedsText(needs []broker.Need) string {
 	return strings.Join(parts, " and ")
 }
 
-// PeopleText names the people and directory groups that may give the approvals that are missing.
+// PeopleText lists the users and directory groups that can give the missing approvals.
 func PeopleText(needs []broker.Need) string {
 	var names []string
 	for _, need := range needs {
@@ -42,6 +42,7 @@ func FallbackText(c *cli.Connection, r client.Request) []string {
 	if len(r.Needs) == 0 {
 		return nil
 	}
+
 	doc := c.Policy()
 	now := c.Clock()
 	var lines []string
@@ -56,7 +57,8 @@ func FallbackText(c *cli.Connection, r client.Request) []string {
 	return lines
 }
 
-// othersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
+// othersOf expands names to the users that the policy lists, leaving out the user but. It appends any directory groups
+// among the names.
 func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
 	people := cli.Without(doc.Members(names), but)
 	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)
@@ -88,6 +90,7 @@ func WhoIsAsked(doc *policy.Document, name statement.RoleName, requester stateme
 	case role.Approvals.None || doc.ActiveEverywhere(requester, name, now):
 		return []string{"Nobody. You need no approval for this role."}
 	}
+
 	for _, part := range role.Quorum() {
 		lines = append(lines, fmt.Sprintf("%s from %s.", cli.Count(part.Count, "approval"), strings.Join(othersOf(doc, part.From, requester), ", ")))
 	}

@@ -34,6 +34,7 @@ func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, wh
 			Lines: append([]string{r.Signer.Key.Label()}, touchText(r.Signer)...)},
 		{Label: "for key", Weight: term.Detail, Minor: true, Tone: term.Faint, Lines: cli.Fingerprints(r.Keys)},
 	})
+
 	for _, d := range r.Decisions {
 		fields = append(fields, decisionFields(c, d, r.State(c.Clock()) == api.Pending)...)
 	}
@@ -43,6 +44,7 @@ func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, wh
 	for _, more := range FallbackText(c, r) {
 		fields = append(fields, term.Field{Weight: term.Background, Lines: []string{"from " + more}})
 	}
+
 	fields = append(fields, outcomeFields(c, r, whyRevoked)...)
 	if lines := NewUnverifiedJSON(r).lines(r, c.Policy().Roles[r.Role]); len(lines) > 0 {
 		fields = append(fields, term.Field{Label: "brokers", Weight: term.Background, Minor: true, Unverified: true,
@@ -61,7 +63,8 @@ func DraftCard(ctx context.Context, c *cli.Connection, body statement.Request) t
 	return term.Card{Title: "new request by " + string(r.Person), Fields: fields}
 }
 
-// accessFields says what a request gives, where and when. Recording matters more to a requester than to an approver.
+// accessFields describes what access a request gives, where and when. The caller sets the weight of the "recorded"
+// field, because session recording matters more to a requester than to an approver.
 func accessFields(ctx context.Context, c *cli.Connection, r client.Request, recorded term.Weight) []term.Field {
 	role := r.Under.Roles[r.Role]
 	return []term.Field{
@@ -76,7 +79,7 @@ func accessFields(ctx context.Context, c *cli.Connection, r client.Request, reco
 	}
 }
 
-// StateText is the state of a request, and that of its grant when it cannot be used now.
+// StateText returns the state of a request, followed by the phase of its grant if that is not active.
 func StateText(r client.Request, now statement.Time) string {
 	switch state := string(r.State(now)); {
 	case r.Grant == nil || r.Grant.Phase(now) == broker.PhaseActive:
@@ -88,7 +91,8 @@ func StateText(r client.Request, now statement.Time) string {
 	}
 }
 
-// stateLine is StateText, but on a terminal a grant has "expired". Scripts look for the released word, "lapsed".
+// stateLine is like StateText, but says "expired" instead of "lapsed" on a terminal. Piped output keeps "lapsed",
+// because scripts depend on it.
 func stateLine(c *cli.Connection, r client.Request) string {
 	if c.Term.Columns() > 0 && r.Grant != nil && r.Grant.Phase(c.Clock()) == broker.PhaseLapsed {
 		return string(r.State(c.Clock())) + ", now expired"
@@ -96,7 +100,8 @@ func stateLine(c *cli.Connection, r client.Request) string {
 	return StateText(r, c.Clock())
 }
 
-// expiresText says when the request expires unanswered. Beside a grant it would be taken for the window's end.
+// expiresText says when the request expires if nobody answers it. It returns nil once there is a grant, because readers
+// would mistake the time for the end of the grant.
 func expiresText(c *cli.Connection, r client.Request) []string {
 	if r.Grant != nil {
 		return nil
@@ -112,16 +117,18 @@ func durationText(r client.Request, role policy.Role) string {
 	return cli.Duration(r.Duration)
 }
 
-// startText says when a request for later would start and end; nothing for a request that starts at once.
+// startText says when a scheduled request would start and end. It returns nil for a request that starts at once.
 func startText(c *cli.Connection, r client.Request, role policy.Role) []string {
 	if r.At == 0 {
 		return nil
 	}
+
 	now := c.Clock()
 	requested := c.Instant(r.At)
 	end := "if granted now, it ends by " + c.Instant(max(r.At, now).Add(min(r.Duration, role.Longest)))
 	switch isPending := r.State(now) == api.Pending; {
-	case isPending && r.At >= now && r.Extends != "": // its card is the longest, and its summary has the duration
+	// Omit the end: an extension's card is already long, and its summary shows the duration.
+	case isPending && r.At >= now && r.Extends != "":
 		return []string{requested + ", if still allowed then"}
 	case isPending && r.At >= now:
 		return []string{requested + ", if still allowed then", end}
@@ -131,7 +138,7 @@ func startText(c *cli.Connection, r client.Request, role policy.Role) []string {
 	return []string{requested + " was requested"}
 }
 
-// extendsText names the grant whose sessions go on under this one.
+// extendsText names the grant that this request extends, if any.
 func extendsText(r client.Request) []string {
 	if r.Extends == "" {
 		return nil
@@ -139,7 +146,7 @@ func extendsText(r client.Request) []string {
 	return []string{r.Extends + ", whose sessions stay open"}
 }
 
-// touchText says what the signature of a security key or a passkey shows beside the key.
+// touchText describes how a security key or passkey made a signature, such as with user verification.
 func touchText(s statement.Signer) []string {
 	switch {
 	case s.Synced:
@@ -164,6 +171,7 @@ func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.F
 		return []term.Field{term.NewField("unverified",
 			fmt.Sprintf("a decision in the name of %s could not be verified and is ignored:", d.Person), d.Unverified.Error())}
 	}
+
 	text := append([]string{fmt.Sprintf("%s, %s", d.Person, c.Time(d.Created))}, touchText(d.Signer)...)
 	text = append(text, cli.NonEmpty(ProvidersWordText(d.SignedIn))...)
 	if d.Duration > 0 {
@@ -172,6 +180,7 @@ func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.F
 	if d.Hosts != nil {
 		text = append(text, "only on "+cli.List(d.Hosts))
 	}
+
 	if !d.Counts && d.SignedIn != nil {
 		text = append(text, "ignored: the current policy does not make this SSO user an approver")
 	} else if !d.Counts && d.Signer.ByPasskey() {
@@ -182,13 +191,14 @@ func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.F
 		waits > client.FilingLife {
 		text = append(text, "this approval is valid until "+c.Instant(d.NotAfter))
 	}
+
 	return []term.Field{
 		{Label: VerdictText(d.Verdict), Join: "; ", Lines: text},
 		{Lines: cli.NonEmpty(d.Reason), Quoted: true},
 	}
 }
 
-// outcomeFields describes the grant with its window, or why the request can become none.
+// outcomeFields describes the grant and its window, or says why the request cannot be granted.
 func outcomeFields(c *cli.Connection, r client.Request, whyRevoked string) []term.Field {
 	switch now := c.Clock(); {
 	case r.Grant != nil:
@@ -237,7 +247,7 @@ func extendText(c *cli.Connection, r client.Request) []string {
 	return []string{ExtendCommandLine(r)}
 }
 
-// EndedText says who ended a grant before its time, and how. Who it was, brokers alone say.
+// EndedText says who ended a grant early, and how. The name comes from the brokers and is unverified.
 func EndedText(c *cli.Connection, r client.Request) []string {
 	e := r.Grant.Ended
 	if e == nil {

@@ -23,7 +23,8 @@ import (
 // Package reader works out which hosts have confirmed the early end of a grant. This file puts that into words, for
 // every command and page.
 
-// UnconfirmedText is "revoked, not yet confirmed by db1; sessions there may run until 01:59".
+// UnconfirmedText describes an early end that some hosts have not confirmed, such as "revoked, not yet confirmed by
+// db1; sessions there may run until 01:59".
 func UnconfirmedText(c *cli.Connection, end api.EarlyEnd) string {
 	how := string(end.Phase)
 	if end.Phase == broker.PhaseLapsed {
@@ -44,6 +45,7 @@ func unconfirmedNames(end api.EarlyEnd) string {
 		}
 		names = append(names, name)
 	}
+
 	if more := end.Hosts - end.Confirmed - len(names); more > 0 {
 		return fmt.Sprintf("%s and %d more", text.Join(names, ", "), more)
 	}
@@ -67,7 +69,8 @@ func ConfirmedBy(end reader.End) string {
 	return fmt.Sprintf("every host (%s)", summary.Some(names, ", "))
 }
 
-// HostsNote says that there may be other hosts than those that have confirmed, and is "" if there cannot be.
+// HostsNote warns that the grant may cover more hosts than those that confirmed its end. It returns "" if no such
+// warning is needed.
 func HostsNote(end reader.End) string {
 	isByLabel := slices.ContainsFunc(end.Verdict.Reasons, func(r verdict.Reason) bool { return r.Code == hostverify.HostsUnknown })
 	switch {
@@ -81,7 +84,7 @@ func HostsNote(end reader.End) string {
 	return "the grant selects hosts by label, so the list of hosts is unverified"
 }
 
-// DisputedText warns of a broker that claims more than the hosts have signed, and is "" if it does not.
+// DisputedText returns a warning if the broker treats a host as confirmed without a signed report from it, or "".
 func DisputedText(end reader.End) string {
 	if len(end.Disputed) == 0 || end.IsSettled() {
 		return ""
@@ -93,10 +96,10 @@ func DisputedText(end reader.End) string {
 // Confirmation is what the page or card of one grant says about its early end. The zero value says nothing.
 type Confirmation struct {
 	End     *reader.End // nil if the grant has not ended early, or brokers could not tell
-	Warning string      // set while sessions may still run, and if brokers could not tell
+	Warning string      // set if sessions may still be running, or if that could not be checked
 }
 
-// NewConfirmation returns what to say about an end that was read.
+// NewConfirmation returns the Confirmation for an early end, with a warning if sessions may still be running.
 func NewConfirmation(c *cli.Connection, end *reader.End) Confirmation {
 	if end.IsSettled() {
 		return Confirmation{End: end}
@@ -117,10 +120,12 @@ func QuickConfirmationOf(ctx context.Context, c *cli.Connection, r client.Reques
 	if r.Grant == nil || IsOpen(r, c.Clock()) {
 		return Confirmation{}
 	}
+
 	end := reports.ReadLargeEnd(ctx)
 	if end == nil {
 		return ConfirmationOf(ctx, c, r, reports)
 	}
+
 	claim := end.Claim
 	text := fmt.Sprintf("the end is unverified: the broker reports that %d of %d hosts have confirmed it", claim.Confirmed, claim.Hosts)
 	if len(claim.Unconfirmed) > 0 {
@@ -138,6 +143,7 @@ func readConfirmation(ctx context.Context, c *cli.Connection, reports *reader.Gr
 	if ended != nil {
 		endedAt = ended.At
 	}
+
 	end, err := reports.ReadEnd(ctx, endedAt)
 	switch {
 	case end != nil:
@@ -151,7 +157,7 @@ func readConfirmation(ctx context.Context, c *cli.Connection, reports *reader.Gr
 		c.Instant(until), cli.Cause(err))}
 }
 
-// ErrNoEarlyEnd is for a grant that has ended early, if the reader returns nothing about it.
+// ErrNoEarlyEnd means that a grant is known to have ended early, but the broker does not report that.
 var ErrNoEarlyEnd = errors.New("the broker does not report that the grant has ended")
 
 // AddTo puts the warning under the state of a request's card, and says which hosts have confirmed.
@@ -167,6 +173,7 @@ func (n Confirmation) AddTo(card term.Card) term.Card {
 		}
 		confirmed.Lines = append(confirmed.Lines, cli.NonEmpty(HostsNote(*end))...)
 	}
+
 	state := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == stateLabel })
 	card.Fields = slices.Insert(slices.Clone(card.Fields), state+1, warning, confirmed)
 	return card
@@ -191,7 +198,8 @@ func ListUnconfirmed(ctx context.Context, c *cli.Connection) ([]api.EarlyEnd, er
 // MaxWarnings is how many unconfirmed ends a list describes. One host that is down can leave hundreds.
 const MaxWarnings = 20
 
-// UnconfirmedWarnings describes the first of some unconfirmed ends. An error of ListUnconfirmed comes first.
+// UnconfirmedWarnings returns a warning for each of the first MaxWarnings ends. If ListUnconfirmed returned an error,
+// pass it as err, and it becomes the first warning.
 func UnconfirmedWarnings(c *cli.Connection, ends []api.EarlyEnd, err error) (warnings []string) {
 	if err != nil {
 		warnings = []string{err.Error()}

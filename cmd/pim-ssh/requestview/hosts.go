@@ -51,7 +51,8 @@ func hostsField(ctx context.Context, c *cli.Connection, r client.Request) term.F
 	return term.Field{Label: "hosts", InSummary: isNarrowed, Lines: labelLines(ctx, c, r)}
 }
 
-// labelLines describes a request by label. Whoever approves it must know that they approve hosts to come.
+// labelLines describes a request that selects hosts by label. Approvers must see that it also covers hosts that enrol
+// later.
 func labelLines(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	lines := []string{"EVERY host of the role with " + cli.Scope(nil, r.Labels) + ",",
 		"with no limit, including hosts that enrol during the window"}

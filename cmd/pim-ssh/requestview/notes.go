@@ -9,8 +9,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Notes returns what an approver should see at a glance about a request, in every inbox; its card has the rest. span
-// formats the time until a later start.
+// Notes returns the short remarks that inboxes show next to a request, such as "extension". The span function formats
+// the durations in them.
 func Notes(r client.Request, now statement.Time, span func(statement.Seconds) string) []string {
 	notes := cli.NonEmpty(ProvidersWordText(r.SignedIn))
 	if r.Extends != "" {
@@ -25,6 +25,7 @@ func Notes(r client.Request, now statement.Time, span func(statement.Seconds) st
 	default:
 		notes = append(notes, "requested start has passed")
 	}
+
 	var risks []string
 	if r.View.First {
 		risks = append(risks, "new to this role")
@@ -38,10 +39,10 @@ func Notes(r client.Request, now statement.Time, span func(statement.Seconds) st
 	return notes
 }
 
-// manyHosts is the number from which a request's hosts are pointed out.
+// A request for at least manyHosts hosts is marked as unusual.
 const manyHosts = 10
 
-// scopeNotes points out a wide reach, and a grant that nobody approved.
+// scopeNotes returns warnings for a request that covers many hosts, or that was granted without approval.
 func scopeNotes(r client.Request) (notes []string) {
 	hosts := r.Hosts
 	if r.Grant != nil {

@@ -13,7 +13,7 @@ type Page struct {
 	Earlier       earlier.History
 }
 
-// NewPage takes a card to which the confirmation has been added.
+// NewPage arranges a card for a browser. The caller must already have called confirmation.AddTo on the card.
 func NewPage(s Summary, card term.Card, confirmation Confirmation) Page {
 	p := Page{Summary: s, Warnings: confirmation.warnings()}
 	if confirmation.Warning != "" {
@@ -31,5 +31,5 @@ func NewPage(s Summary, card term.Card, confirmation Confirmation) Page {
 	return p
 }
 
-// Title is short enough for a browser's tab.
+// Title returns a title that is short enough for a browser tab.
 func (p Page) Title() string { return string(p.Role) + " for " + string(p.Who) }

@@ -14,9 +14,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// This file tells approvers who vouches for the asker.
+// This file shows approvers how the requester was authenticated.
 
-// knownBy is who vouches for the key that signed a statement.
+// knownBy says what ties a signing key to its user: the policy, or an identity provider.
 type knownBy string
 
 const (
@@ -24,11 +24,12 @@ const (
 	byProvider  knownBy = "provider"
 )
 
-// RequesterJSON is part of a request in a deployment that has issuers.
+// RequesterJSON describes the requester in a request's JSON output, if the deployment uses identity providers.
 type RequesterJSON struct {
-	KnownBy  knownBy               `json:"known_by"`
-	SignIn   *policy.SignIn        `json:"sign_in,omitzero"` // with the groups that the role names
-	Claims   map[string]string     `json:"claims,omitempty"` // of a machine: those of the policy, and jobClaims
+	KnownBy knownBy        `json:"known_by"`
+	SignIn  *policy.SignIn `json:"sign_in,omitzero"` // lists only the groups that the role mentions
+	// For a workload identity: the claims that the policy checks, plus jobClaims.
+	Claims   map[string]string     `json:"claims,omitempty"`
 	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
 }
 
@@ -52,7 +53,7 @@ var jobClaims = []struct{ claim, label string }{
 	{"event_name", "event"}, {"actor", "started by"},
 }
 
-// machineClaims returns what a machine's verified token says of the job.
+// machineClaims returns the claims that describe the job in a workload identity's verified token.
 func machineClaims(r client.Request) map[string]string {
 	if r.SignedIn == nil || !r.SignedIn.Machine {
 		return nil
@@ -61,10 +62,12 @@ func machineClaims(r client.Request) map[string]string {
 	if err != nil {
 		return nil
 	}
+
 	names := slices.Collect(maps.Keys(r.Under.Machines[r.Person].Claims))
 	for _, known := range jobClaims {
 		names = append(names, known.claim)
 	}
+
 	claims := map[string]string{}
 	for _, name := range names {
 		if text := token.Text(name); text != "" {
@@ -74,7 +77,7 @@ func machineClaims(r client.Request) map[string]string {
 	return claims
 }
 
-// whoText names the asker with their own account.
+// whoText returns the requester's name and personal account.
 func whoText(r client.Request) string {
 	entry, _ := r.Under.Entry(r.Person)
 	switch {
@@ -86,12 +89,14 @@ func whoText(r client.Request) string {
 	return fmt.Sprintf("%s, account %s", r.Person, entry.Account)
 }
 
-// askerFields is RequesterJSON for a card. What a provider or a job's author chose is quoted, each under a label of ours.
+// askerFields returns the card fields for RequesterJSON. Text that an identity provider or a job's author controls is
+// shown quoted, under a fixed label.
 func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	asker := NewRequesterJSON(r)
 	if asker == nil {
 		return nil
 	}
+
 	fields := []term.Field{{Label: "known by", Weight: term.Background, Lines: []string{KnownByText(r.SignedIn)}}}
 	if s := asker.SignIn; s != nil {
 		fields = append(fields, signInFields(s, c.Clock(), c.Time)...)
@@ -102,6 +107,7 @@ func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	if r.SignedIn != nil && r.SignedIn.Machine {
 		fields = append(fields, term.Field{Label: "matches", Weight: term.Background, Lines: claimLines(r.Under.Machines[r.Person])})
 	}
+
 	trust := term.Field{Label: "trust", Lines: policyfile.ExposureLines(r.Under, r.Role, r.Created)}
 	if r.SignedIn == nil {
 		trust.Weight = term.Background
@@ -117,7 +123,7 @@ func claimLines(m policy.Machine) []string {
 	return lines
 }
 
-// KnownByText says who vouches for a key: the policy, or a provider alone.
+// KnownByText says whether the user's key is listed in the policy, or only vouched for by an identity provider.
 func KnownByText(s *policy.SignIn) string {
 	if s.ProvidersWord() {
 		return fmt.Sprintf("identity provider %s only; the policy does not list this key", s.Issuer)
@@ -125,7 +131,7 @@ func KnownByText(s *policy.SignIn) string {
 	return "a key listed in the policy"
 }
 
-// SignInFields describes a sign-in, with the groups that it has.
+// SignInFields returns the card fields for an SSO login and its groups.
 func SignInFields(s *policy.SignIn, now statement.Time) []term.Field {
 	return signInFields(s, now, func(t statement.Time) string { return cli.Time(t, now) })
 }
@@ -146,7 +152,8 @@ func signInFields(s *policy.SignIn, now statement.Time, format func(statement.Ti
 	}
 }
 
-// ProvidersWordText marks, in a table or beside a decision, somebody whose key the policy does not list.
+// ProvidersWordText returns a note for a user who is identified only by an identity provider. It returns "" if the
+// policy lists the user's key.
 func ProvidersWordText(s *policy.SignIn) string {
 	if !s.ProvidersWord() {
 		return ""
@@ -154,7 +161,7 @@ func ProvidersWordText(s *policy.SignIn) string {
 	return fmt.Sprintf("identified only by %s", s.Issuer)
 }
 
-// cutShortText says that a sign-in ends the window early, or would.
+// cutShortText explains that the grant's window is, or will be, shortened because an SSO session expires.
 func cutShortText(c *cli.Connection, r client.Request) []string {
 	now := c.Clock()
 	if s := r.CutShortBy(); s != nil {

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Sentence is "alice wants full root on 2 hosts for 1 hour". It comes from the signed request and the policy, and has
-// no text that the requester wrote.
+// Sentence summarises a request, as in "alice wants full root on 2 hosts for 1 hour". It is built from the signed
+// request and the policy, and contains no free text from the requester.
 type Sentence struct {
 	Who   statement.Person
 	Verb  string
@@ -36,7 +36,8 @@ func (s Sentence) String() string {
 	return text
 }
 
-// NewSentence describes a request, or its grant once it has one: approvers may have narrowed that.
+// NewSentence describes a request. Once there is a grant it describes that instead, because approvers may have granted
+// less than was requested.
 func NewSentence(r client.Request, now statement.Time) Sentence {
 	s := Sentence{Who: r.Person, Verb: "requested", What: "the role " + string(r.Role), Where: whereText(r.Hosts, r.Labels)}
 	duration := r.Duration
@@ -44,6 +45,7 @@ func NewSentence(r client.Request, now statement.Time) Sentence {
 		s.What = WhatText(role)
 		duration = min(duration, role.Longest)
 	}
+
 	if g := r.Grant; g != nil {
 		s.Verb = grantVerb(*g, now)
 		s.Where = whereText(g.Hosts, r.Labels)
@@ -54,6 +56,7 @@ func NewSentence(r client.Request, now statement.Time) Sentence {
 	} else if r.State(now) == api.Pending {
 		s.Verb = "wants"
 	}
+
 	s.For = DurationWords(duration)
 	if r.Extends != "" {
 		s.For += " more"
@@ -81,6 +84,7 @@ func WhatText(role policy.Role) string {
 	case lint.GivesRoot(role):
 		return "full root"
 	}
+
 	var parts []string
 	accounts := lint.ShellAccounts(role)
 	if len(accounts) > 0 {
@@ -91,12 +95,14 @@ func WhatText(role policy.Role) string {
 	if len(role.Groups) > 0 {
 		parts = append(parts, nameOrCount(role.Groups, "the group ", "group"))
 	}
+
 	var commands []string
 	for _, rule := range role.Sudo {
 		if !slices.Contains(accounts, rule.As) {
 			commands = append(commands, cli.Strings(rule.Commands)...)
 		}
 	}
+
 	const longestCommand = 48
 	switch {
 	case len(parts) == 0 && len(commands) == 1 && len(commands[0]) <= longestCommand:
@@ -130,11 +136,12 @@ func nameOrCount[T ~string](names []T, beforeName, noun string) string {
 	return cli.Count(len(names), noun)
 }
 
-// DurationWords is "1 hour 30 minutes". From one minute on, it rounds up to whole minutes.
+// DurationWords formats a duration like "1 hour 30 minutes". Anything over a minute is rounded up to whole minutes.
 func DurationWords(d statement.Seconds) string {
 	if d < 60 {
 		return cli.Count(int(d), "second")
 	}
+
 	minutes := int(d+59) / 60
 	var parts []string
 	for _, unit := range []struct {

@@ -28,14 +28,14 @@ const (
 	Denied      Status = "denied"
 	Scheduled   Status = "scheduled"
 	Active      Status = "active"
-	Cancelled   Status = "cancelled" // by its own user
+	Cancelled   Status = "cancelled" // by the requester
 	Revoked     Status = "revoked"
 	Expired     Status = "expired"
 	Unconfirmed Status = "unconfirmed" // it ended early, and a host has not confirmed that
 	Unverified  Status = "unverified"
 )
 
-// StatusOf is never Unconfirmed: that takes the hosts' reports.
+// StatusOf returns the status of a request. It never returns Unconfirmed, which needs the hosts' reports.
 func StatusOf(r client.Request, now statement.Time) Status {
 	switch state := r.State(now); {
 	case r.Grant != nil:

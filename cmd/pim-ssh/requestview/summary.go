@@ -19,7 +19,7 @@ import (
 // request's page in a browser, and it is the request's row in every web list.
 type Summary struct {
 	Sentence
-	ID             string // of the grant, once there is one
+	ID             string // the request ID, or the grant ID once it is granted
 	Role           statement.RoleName
 	Hosts          []statement.HostName // none for a request by label
 	Labels         map[string]string
@@ -28,12 +28,12 @@ type Summary struct {
 	Status         Status
 	Risk           lint.Risk
 	Approvals      string            // "1 of 2 approvals" while it is pending
-	Answers        []client.Decision // those that count
+	Answers        []client.Decision // only the valid decisions
 	TimeLeft       string            // "42m left" or "starts in 2h"; "" unless the grant is open
 	Unusual        []string
 }
 
-// Summarise asks no broker.
+// Summarise returns the Summary of a request, without contacting a broker.
 func Summarise(c *cli.Connection, r client.Request) Summary {
 	described, hasChanged := asDescribed(c, r)
 	s := summarise(described, c.Clock())
@@ -43,8 +43,9 @@ func Summarise(c *cli.Connection, r client.Request) Summary {
 	return s
 }
 
-// asDescribed chooses the policy by which to describe a request, and reports whether the role gives something else
-// than when it was requested. Narrowing a role must not make what is over look harmless.
+// asDescribed chooses the policy revision by which to describe a request, and reports whether the role's privileges
+// have changed since. A closed request is shown with the riskier version of the role, so that narrowing a role cannot
+// make past access look harmless.
 func asDescribed(c *cli.Connection, r client.Request) (_ client.Request, hasChanged bool) {
 	then, known := c.Chain().At(r.Policy.Revision)
 	if !known || then.Revision == r.Under.Revision || slices.Equal(policyfile.Gives(then.Roles[r.Role]), policyfile.Gives(r.Under.Roles[r.Role])) {
@@ -64,13 +65,14 @@ func summarise(r client.Request, now statement.Time) Summary {
 		s.ID = string(r.GrantID())
 		s.Hosts = r.Grant.Hosts
 	}
+
 	switch s.Status {
 	case Pending:
 		s.Approvals = approvalsText(r, len(s.Answers))
 		if r.AwaitsBroker || r.View.MoreApprovals > 0 {
 			s.Unusual = append(s.Unusual, "the brokers want more approvals than the role needs"+cli.Unverified)
 		}
-		if strings.Contains(r.Reason, "[sudo ") { // as pim-ssh confirm writes it
+		if strings.Contains(r.Reason, "[sudo ") { // pim-ssh confirm adds this to the reason
 			s.Unusual = append(s.Unusual, "this grants the whole role, not only the command in the reason")
 		}
 		for _, d := range s.Answers {
@@ -98,7 +100,7 @@ func Span(d statement.Seconds) string {
 	return cli.RoughDuration(d - d%60)
 }
 
-// Answers returns the decisions that count, without repeats. While a request waits, an approval counts until it expires.
+// Answers returns the valid decisions, without duplicates. For a pending request it leaves out expired decisions.
 func Answers(r client.Request, now statement.Time) (answers []client.Decision) {
 	isPending := r.State(now) == api.Pending
 	for _, d := range r.Decisions {
@@ -110,7 +112,7 @@ func Answers(r client.Request, now statement.Time) (answers []client.Decision) {
 	return answers
 }
 
-// approvalsText counts the places of the quorum that are filled. Two approvals for the same place count as one.
+// approvalsText returns text like "1 of 2 approvals". Surplus approvals for one part of the quorum are not counted.
 func approvalsText(r client.Request, answers int) string {
 	needed := 0
 	for _, part := range r.Under.Roles[r.Role].Quorum() {
@@ -120,9 +122,10 @@ func approvalsText(r client.Request, answers int) string {
 	for _, need := range r.Needs {
 		missing += need.Count
 	}
+
 	given := needed - missing
 	needed += max(r.View.MoreApprovals, 0)
-	if r.AwaitsBroker { // the signatures meet the role's quorum, and Needs are the broker's
+	if r.AwaitsBroker { // the role's quorum is met, so r.Needs lists only the broker's extra demands
 		given = min(answers, needed-missing)
 	}
 	if needed == 0 {
@@ -131,7 +134,7 @@ func approvalsText(r client.Request, answers int) string {
 	return fmt.Sprintf("%d of %s", max(given, 0), cli.Count(needed, "approval"))
 }
 
-// SearchText is what a search of a list looks in.
+// SearchText returns the text that a list's search box matches against.
 func (s Summary) SearchText() string {
 	_, stem, _ := strings.Cut(s.ID, "-")
 	return strings.Join(append(cli.Strings(s.Hosts), "r-"+stem, "g-"+stem, s.String(), string(s.Role), s.Reason, s.Ticket), " ")

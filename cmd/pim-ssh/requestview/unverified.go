@@ -9,16 +9,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// UnverifiedJSON is what brokers alone say of a request. Nobody else can check it, and nothing that is signed rests on
-// it.
+// UnverifiedJSON holds details of a request that only the brokers report. They cannot be verified, and no signed
+// message depends on them.
 type UnverifiedJSON struct {
-	Source  string          `json:"source,omitzero"`  // the address it came from
-	Local   string          `json:"local,omitzero"`   // by the clock of the role's hours
-	Code    bool            `json:"code"`             // a right code came with it
+	Source  string          `json:"source,omitzero"`  // the requester's network address
+	Local   string          `json:"local,omitzero"`   // the time of the request, in the time zone of the role's hours
+	Code    bool            `json:"code"`             // the request included a correct TOTP code
 	Hook    string          `json:"hook,omitzero"`    // the hook's own id of its evaluation
 	More    int             `json:"more,omitzero"`    // approvals that the hook demands beside the role's own
-	First   bool            `json:"first"`            // the person never had this role before
-	Unusual bool            `json:"unusual,omitzero"` // the person asked often before, and hardly ever at such an hour
+	First   bool            `json:"first"`            // the user has never had this role before
+	Unusual bool            `json:"unusual,omitzero"` // the user has made many requests, but hardly any at this hour
 	Budget  *api.BudgetView `json:"budget,omitzero"`
 }
 
@@ -36,7 +36,7 @@ func NewUnverifiedJSON(r client.Request) UnverifiedJSON {
 	return w
 }
 
-// lines is the same for approvers to read.
+// lines formats the details for an approver's card.
 func (w UnverifiedJSON) lines(r client.Request, role policy.Role) []string {
 	var lines []string
 	if w.Source != "" {
@@ -49,6 +49,7 @@ func (w UnverifiedJSON) lines(r client.Request, role policy.Role) []string {
 		lines = append(lines, map[bool]string{true: "the TOTP code was correct",
 			false: "a correct TOTP code was entered shortly before"}[w.Code])
 	}
+
 	if w.First {
 		lines = append(lines, fmt.Sprintf("%s has never had this role before", r.Person))
 	}
@@ -61,6 +62,7 @@ func (w UnverifiedJSON) lines(r client.Request, role policy.Role) []string {
 			cli.Duration(w.Budget.Used),
 			cli.Duration(w.Budget.Time), cli.Duration(w.Budget.Per), cli.Duration(r.Duration)))
 	}
+
 	if w.Hook != "" && role.Hook == nil {
 		lines = append(lines, fmt.Sprintf("a hook allowed it (evaluation %s), but the role has none now", w.Hook))
 	} else if w.Hook != "" {

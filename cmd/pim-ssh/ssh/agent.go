@@ -12,10 +12,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// ssh offers all keys of the ssh-agent to every host, before those in files, and sshd allows few attempts. So after
-// setup the certificates of grants stay out of the ssh-agent. Where they are in it, enrolled hosts are spared them.
+// ssh offers every key in the ssh-agent to every host, before any key file, and sshd allows only a few attempts. So
+// after setup, grant certificates are kept out of the ssh-agent by default. If they are in it anyway, ssh is told not
+// to offer them to an enrolled host for a login that uses no grant.
 
-// noAgentPath is the file that exists while certificates stay out of the ssh-agent; "" without a home.
+// noAgentPath returns the path of the marker file that keeps certificates out of the ssh-agent, or "" if there is no
+// home directory.
 func noAgentPath(env *cli.Env) string {
 	state, err := env.StateDir()
 	if err != nil {
@@ -26,7 +28,8 @@ func noAgentPath(env *cli.Env) string {
 
 func usesAgent(env *cli.Env) bool { return !exists(noAgentPath(env)) }
 
-// chooseAgent decides whether certificates go into the ssh-agent. If not, it takes out those that are in files too.
+// chooseAgent saves whether certificates are added to the ssh-agent. If use is false, it also removes from the
+// ssh-agent every grant certificate that has a copy on disk.
 func chooseAgent(c *cli.Connection, use bool) error {
 	if use {
 		return os.RemoveAll(noAgentPath(c.Env))
@@ -46,17 +49,19 @@ func chooseAgent(c *cli.Connection, use bool) error {
 	return nil
 }
 
-// withoutGrants returns the options that keep ssh from offering the grants in the ssh-agent. ssh can leave out only a
-// whole type of certificates, so there are none for a person who has certificates of their own.
+// withoutGrants returns options that stop ssh from offering the grant certificates in the ssh-agent. ssh can only
+// exclude a whole certificate type, so it returns nil if the user has other certificates too.
 func (a *attempt) withoutGrants(ctx context.Context) []string {
 	if a.ssh.args == nil || !a.Grants.AgentHasOnlyGrants() {
 		return nil
 	}
+
 	settings, err := askSSH(ctx, a.ssh.args...)
 	if err != nil || len(settings["certificatefile"]) > 0 ||
 		slices.ContainsFunc(settings["identityfile"], a.mayCertify) {
 		return nil
 	}
+
 	keyword := "PubkeyAcceptedAlgorithms"
 	if settings[strings.ToLower(keyword)] == nil {
 		keyword = "PubkeyAcceptedKeyTypes" // before OpenSSH 8.5
@@ -69,7 +74,8 @@ func (a *attempt) withoutGrants(ctx context.Context) []string {
 	return []string{keyword + " " + strings.Join(accepted, ",")}
 }
 
-// mayCertify reports whether an IdentityFile may bring a certificate with it. ssh -G expands neither ~ nor tokens.
+// mayCertify reports whether ssh might load a certificate along with an IdentityFile. ssh -G expands neither ~ nor
+// tokens, so a path that cannot be resolved here is assumed to have a certificate.
 func (a *attempt) mayCertify(identityFile string) bool {
 	if below, is := strings.CutPrefix(identityFile, "~/"); is {
 		identityFile = filepath.Join(a.Getenv("HOME"), below)

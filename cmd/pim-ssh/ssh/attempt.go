@@ -16,17 +16,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// attempt is one login while it is prepared, for plain ssh or for pim-ssh ssh.
+// attempt holds the state of a login that is being prepared, for plain ssh or for pim-ssh access ssh.
 type attempt struct {
 	*cli.Connection
 	ssh     sshProcess
 	logins  logins
-	host    client.Host // once it is found
-	mayAsk  bool        // the person may be asked, unless ssh is in BatchMode; allowQuestions has not looked yet
-	wasSlow bool        // brokers were slow for a login of the last minute
+	host    client.Host // zero until the host is found
+	mayAsk  bool        // prompts may be possible, but allowQuestions has not yet checked for BatchMode
+	wasSlow bool        // another login in the last minute found the brokers slow
 }
 
-// newAttempt opens a connection that asks the person nothing before allowQuestions.
+// newAttempt returns an attempt whose prompts are disabled until allowQuestions is called.
 func newAttempt(env *cli.Env, ssh sshProcess, mayAsk bool) (*attempt, error) {
 	a := &attempt{ssh: ssh, mayAsk: mayAsk && !env.NoInput}
 	env.NoInput = true
@@ -40,14 +40,14 @@ func newAttempt(env *cli.Env, ssh sshProcess, mayAsk bool) (*attempt, error) {
 	return a, err
 }
 
-// attemptOf is newAttempt for a command that ssh runs. Ansible and editors read ssh's messages, and nobody watches their
-// terminal.
+// attemptOf is newAttempt for a command that ssh runs. It allows prompts only if stderr is a terminal: Ansible and
+// editors capture ssh's stderr, and nobody would see a prompt.
 func attemptOf(env *cli.Env, caller sshProcess) (*attempt, error) {
 	return newAttempt(env, caller, caller.args != nil && term.IsTerminal(env.Stderr))
 }
 
-// allowQuestions lets the connection ask for a reason, a passphrase or a PIN, unless ssh is in BatchMode. Finding that
-// out runs ssh once more, so a login that has its certificate does without.
+// allowQuestions enables prompts for a reason, passphrase or PIN, unless ssh is in BatchMode. Checking that takes
+// another run of ssh, so a login that already has a certificate skips this call.
 func (a *attempt) allowQuestions(ctx context.Context) error {
 	if !a.mayAsk {
 		return nil
@@ -56,6 +56,7 @@ func (a *attempt) allowQuestions(ctx context.Context) error {
 	if settings, _ := askSSH(ctx, a.ssh.args...); settings.first("batchmode") != "no" {
 		return nil
 	}
+
 	a.NoInput = false
 	a.OpenTerminal()
 	c, err := a.Offline()
@@ -65,13 +66,13 @@ func (a *attempt) allowQuestions(ctx context.Context) error {
 	return err
 }
 
-// update follows newer policy revisions, which may give the host other labels or addresses.
+// update fetches newer policy revisions and reloads the host, whose labels or addresses they may have changed.
 func (a *attempt) update(ctx context.Context, timeout time.Duration) error {
 	soon, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := a.Update(soon)
 	if name := a.host.Token.Name; name != "" {
-		known, _ := a.KnownHosts(string(name)) // else the host stays as it was found
+		known, _ := a.KnownHosts(string(name)) // on error, keep the current a.host
 		if host, isKnown := known[name]; isKnown {
 			a.host = host
 		}
@@ -86,7 +87,7 @@ func (a *attempt) updateBriefly(ctx context.Context) (answered bool) {
 	}
 	err := a.update(ctx, newsTimeout)
 	if err != nil {
-		_ = a.logins.note(slowFile) // else the next login waits too
+		_ = a.logins.note(slowFile) // on error, the next login just waits again
 	}
 	return err == nil
 }
@@ -104,10 +105,11 @@ func (a *attempt) fetchHosts(ctx context.Context, timeout time.Duration,
 	return found.Hosts, err
 }
 
-// maxChoices bounds how often brokers can make one login choose again.
+// maxChoices limits how often updates from the brokers can make a login choose a new identity.
 const maxChoices = 16
 
-// confirmed returns what choose finds, and lets it choose again for as long as brokers have news about that.
+// confirmed calls choose and checks the identity with the brokers. If they report a change to its grant, the policy or
+// the host, it calls choose again.
 func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)) (identity, error) {
 	for range maxChoices {
 		id, err := choose()
@@ -117,6 +119,7 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 		if err != nil || id.grant == nil {
 			return id, err
 		}
+
 		changed, err := a.takeNews(ctx, id)
 		if err != nil {
 			return identity{}, err
@@ -124,6 +127,7 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 		if changed {
 			continue
 		}
+
 		if expires := a.Policy().Expires; expires <= a.Clock() {
 			a.warn("the policy expired at %s; hosts refuse all grants until the stewards renew it", a.Instant(expires))
 		}
@@ -132,19 +136,21 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 	return identity{}, cli.Missing("pim-ssh status", "the brokers report that all grants for this login have ended")
 }
 
-// takeNews asks brokers about the grants of an identity, and brings up to date what is known here. It reports whether
-// that has changed.
+// takeNews asks the brokers about an identity's grants and updates the local state. It reports whether anything
+// changed.
 func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err error) {
 	news, answered := a.askBrokers(ctx, *id.grant)
 	if !answered {
 		return false, nil
 	}
+
 	if ended, err := a.takeEnd(*id.grant, news); ended {
 		return true, err
 	}
 	if a.takePolicy(ctx, news) || a.takeHost(ctx, news) {
 		return true, nil
 	}
+
 	if id.spare != nil && !a.logins.isYounger(slowFile, loginFileLife) {
 		if news, answered := a.askBrokers(ctx, *id.spare.grant); answered {
 			if ended, err := a.takeEnd(*id.spare.grant, news); ended {
@@ -152,13 +158,14 @@ func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err 
 			}
 		}
 	}
+
 	if r := news.Refusal; r.What != "" {
 		a.warn("%s may refuse this login: %s; %s", a.host.Token.Name, r.What, whomToAsk(r.Next))
 	}
 	return false, nil
 }
 
-// whomToAsk turns a host's next step into advice for a user, unless it already names somebody.
+// whomToAsk rewords the fix that a host suggests as advice for a user, unless it already says whom to ask.
 func whomToAsk(next string) string {
 	if strings.HasPrefix(next, "ask ") {
 		return next
@@ -166,7 +173,8 @@ func whomToAsk(next string) string {
 	return "ask an operator to try this on the host: " + next
 }
 
-// takeEnd removes the certificate of a grant that has ended. Brokers need no proof for that: it only takes access away.
+// takeEnd removes a grant's certificate if the brokers report that the grant has ended. The report is not verified,
+// because it can only take access away.
 func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err error) {
 	switch id := cli.ShortID(grant.ID); {
 	case news.Phase == "":
@@ -175,7 +183,7 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 		a.warn("%s has ended: the brokers were restored from a backup, which ends all earlier grants", id)
 	case news.Phase == broker.PhaseRevoked, news.Phase == broker.PhaseReturned:
 		a.warn("%s was %s; for details, run: pim-ssh show %[1]s", id, news.Phase)
-	case news.Phase == broker.PhaseLapsed: // the host goes by its own clock
+	case news.Phase == broker.PhaseLapsed: // keep the certificate, since the host's clock decides
 		a.warn("%s has expired according to the brokers' clock; check this machine's clock", id)
 		return false, nil
 	default:
@@ -184,10 +192,10 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 	return true, a.Grants.Remove(grant.Stem)
 }
 
-// takeHostNews is takeNews for a login that uses no grant. Without the person's key, brokers answer only about a grant,
-// so it needs one on this host.
+// takeHostNews is takeNews for a login that uses no grant. Without the user's key, brokers only answer questions about
+// a grant, so this works only if some saved grant covers the host.
 func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
-	saved, _ := a.Grants.Saved() // the login goes on with the host as it was seen last
+	saved, _ := a.Grants.Saved() // on error, continue with the saved host
 	at := slices.IndexFunc(saved,
 		func(r client.Request) bool { return covers(*r.Grant, a.host) })
 	if at < 0 {
@@ -197,7 +205,7 @@ func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 	return answered && news.Phase != "" && (a.takePolicy(ctx, news) || a.takeHost(ctx, news))
 }
 
-// takePolicy follows a newer revision, which may have another CA or no longer allow the grant.
+// takePolicy fetches the newer policy revision, if there is one. It may have a new CA, or no longer allow the grant.
 func (a *attempt) takePolicy(ctx context.Context, news api.Login) (changed bool) {
 	before := a.Chain().Ref()
 	if news.Policy.Revision <= before.Revision {
@@ -209,7 +217,7 @@ func (a *attempt) takePolicy(ctx context.Context, news api.Login) (changed bool)
 	return a.Chain().Ref() != before
 }
 
-// takeHost learns that the host was removed, was enrolled anew or has new keys.
+// takeHost fetches the host again if the brokers report that it was removed, was re-enrolled or has new keys.
 func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 	name := a.host.Token.Name
 	token := a.host.Enrolment.Token.Hash()
@@ -217,6 +225,7 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 	if news.Token == token && hasSameKeys {
 		return false
 	}
+
 	err := a.allowQuestions(ctx)
 	enrolled, errHosts := a.HostsNamed(ctx, name)
 	if err = cmp.Or(err, errHosts); err != nil {
@@ -224,17 +233,18 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 			"%s; try: pim-ssh status", name, cli.Cause(err))
 		return false
 	}
+
 	host, is := enrolled[name]
 	if !is {
 		a.warn("%s is no longer enrolled", name)
-		known, _ := a.KnownHosts(string(name)) // it stays known unless an operator signed its removal
+		known, _ := a.KnownHosts(string(name)) // a host stays known unless an operator signed its removal
 		host = known[name]
 	}
 	return host.Enrolment.Token.Hash() != token || !slices.Equal(host.Keys, a.host.Keys)
 }
 
-// A login that has its certificate waits for brokers for at most newsTimeout. After an answer that took longer than
-// slowNews, or none in that time, the logins of the next minute do not ask.
+// A login that already has a certificate waits at most newsTimeout for the brokers. If the wait exceeds slowNews, it
+// creates slowFile, and logins in the next minute skip the brokers.
 const (
 	newsTimeout = 1500 * time.Millisecond // a client waits 1 s for the first broker before it tries the second
 	slowNews    = 500 * time.Millisecond
@@ -250,12 +260,12 @@ func (a *attempt) askBrokers(ctx context.Context, grant broker.Grant) (news api.
 	begun := a.Now()
 	news, err := a.Login(soon, grant, a.host.Token.Name)
 	if a.Now().Sub(begun) > slowNews {
-		_ = a.logins.note(slowFile) // else the next login waits too
+		_ = a.logins.note(slowFile) // on error, the next login just waits again
 	}
 	return news, err == nil
 }
 
-// warn says who speaks, because its line stands among those of ssh.
+// warn prints a warning with the prefix "pim-ssh:", to tell it apart from ssh's own messages.
 func (a *attempt) warn(format string, args ...any) {
 	a.Term.Warn("%s %s", term.Bad("pim-ssh:"), fmt.Sprintf(format, args...))
 }

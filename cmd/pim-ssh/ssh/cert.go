@@ -56,11 +56,13 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 	if err != nil {
 		return err
 	}
+
 	line := string(ssh.MarshalAuthorizedKey(certificate))
 	if c.JSON() {
 		return c.Term.JSON(certJSON{Grant: r.GrantID(), Where: where, Until: r.Grant.Until,
 			Certificate: line[:len(line)-1]})
 	}
+
 	c.Term.Bytes([]byte(line))
 	if r.Grant.From > c.Clock() {
 		c.Term.Info("%s starts at %s and ends at %s; certificate in: %s", r.GrantID(), c.Time(r.Grant.From),
@@ -81,7 +83,7 @@ func FindGrant(ctx context.Context, c *cli.Connection, id string) (client.Reques
 	return r, err
 }
 
-// whyNoGrant looks for a request where there is no grant: it may wait for approvals, or was denied.
+// whyNoGrant explains a missing grant from its request, which may be pending or denied.
 func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error) error {
 	r, err := c.Find(ctx, id)
 	if err != nil || r.Grant != nil {
@@ -97,7 +99,7 @@ func pendingError(r client.Request, otherHint string) error {
 	return cli.Missing("pim-ssh status "+cli.ShortID(r.ID())+otherHint, "%s is still waiting for approval", r.ID())
 }
 
-// Collect makes sure that a certificate of a grant is where ssh finds it, and returns it with that place.
+// Collect fetches a grant's certificate if needed, and stores it for ssh. It returns the certificate and its location.
 func Collect(ctx context.Context, c *cli.Connection,
 	r client.Request) (certificate *ssh.Certificate, where string, err error) {
 	if err := CheckUsable(c, r); err != nil {
@@ -106,10 +108,12 @@ func Collect(ctx context.Context, c *cli.Connection,
 	if r.Admin != "" {
 		return nil, "", broker.Refuse(broker.Denied, "certificate-for-admin", r.GrantID(), r.Role)
 	}
+
 	if certificate, where := c.Grants.Certificate(*r.Grant); where == keys.InAgent {
 		learnHostsOf(ctx, c, *r.Grant)
 		return certificate, where, c.Grants.LinkLogins()
 	}
+
 	private, err := c.Grants.SavedKey(r.Dossier.Stem())
 	if err != nil {
 		return nil, "", err
@@ -117,13 +121,13 @@ func Collect(ctx context.Context, c *cli.Connection,
 	return CollectFor(ctx, c, r, private)
 }
 
-// CollectFor is Collect with a key that this program has made. It makes another if that is nil, or if the deployment
-// has changed the type of its keys since.
+// CollectFor is Collect with a given private key. It generates a new key if private is nil, or if the policy now
+// requires another key type.
 func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 	private crypto.Signer) (certificate *ssh.Certificate, where string, err error) {
 	var key statement.Key
 	if private != nil {
-		key, _ = statement.KeyOfPublic(private.Public()) // none is of no type
+		key, _ = statement.KeyOfPublic(private.Public()) // on error, the type check below replaces the key
 	}
 	if key.Type() != c.Policy().GrantKeyType().Algorithm() {
 		private, key, err = c.NewGrantKey()
@@ -131,30 +135,34 @@ func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 	if err != nil {
 		return nil, "", err
 	}
+
 	if certificate, err = c.Certificate(ctx, &r, key); err != nil {
 		return nil, "", err
 	}
+
 	if err := c.Grants.RemoveEnded(ctx); err != nil {
 		c.Term.Warn("cannot remove the certificates of ended grants: %s", err)
 	}
 	if err := c.Grants.SaveDossier(r.Dossier); err != nil {
 		return nil, "", err
 	}
+
 	learnHostsOf(ctx, c, *r.Grant)
 	where, err = c.Grants.Put(*r.Grant, private, certificate, usesAgent(c.Env))
 	return certificate, where, err
 }
 
-// learnHostsOf saves the hosts of a grant, so that ssh reaches them also while no broker answers.
+// learnHostsOf saves the hosts of a grant, so that ssh can reach them even if the brokers are down.
 func learnHostsOf(ctx context.Context, c *cli.Connection, g broker.Grant) {
 	if g.HasOpenHosts() {
 		c.HostsUnder(ctx, g, api.HostFilter{})
 		return
 	}
 	unknown := slices.DeleteFunc(slices.Clone(g.Hosts), func(name statement.HostName) bool {
-		known, _ := c.KnownHosts(string(name)) // a file that cannot be read names no host
+		known, _ := c.KnownHosts(string(name)) // on error, treat the host as unknown
 		return len(known) > 0
 	})
+
 	if len(unknown) == 0 {
 		return
 	}
@@ -163,7 +171,7 @@ func learnHostsOf(ctx context.Context, c *cli.Connection, g broker.Grant) {
 	}
 }
 
-// CheckUsable reports why the person cannot use a grant, now or once it starts.
+// CheckUsable returns an error unless the grant belongs to the user and is active or scheduled.
 func CheckUsable(c *cli.Connection, r client.Request) error {
 	switch phase := r.Grant.Phase(c.Clock()); {
 	case !c.Owns(r):

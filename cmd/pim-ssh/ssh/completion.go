@@ -20,7 +20,7 @@ func destinations(ctx context.Context, c *cli.Connection, typed string) []string
 	}
 	logins := savedLogins(c)
 	if slices.ContainsFunc(logins, func(login string) bool { return strings.HasPrefix(login, typed) }) {
-		return append(logins, c.SavedHostNames(name)...) // the start of an account is no reason to ask a broker
+		return append(logins, c.SavedHostNames(name)...) // the user may be typing an account, so skip the brokers
 	}
 	return append(logins, cli.Hosts(ctx, c, name)...)
 }

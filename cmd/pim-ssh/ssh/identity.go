@@ -20,13 +20,13 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// identity is an account on a host, and what ssh offers for it.
+// identity is an account on a host, with the credentials that ssh offers for it.
 type identity struct {
 	account statement.Account
-	grant   *broker.Grant // nil: none
-	key     string        // path of a grant's key, with the certificate beside it; "": the person's own keys
+	grant   *broker.Grant // nil if the login uses no grant
+	key     string        // path of the grant's key, next to its certificate; "" to use the user's own keys
 	inAgent bool          // only the ssh-agent has that key
-	spare   *identity     // of another grant, for a host that refuses this one; nil: none
+	spare   *identity     // an optional second grant, in case the host refuses the first
 }
 
 const identitiesOnly = "IdentitiesOnly yes"
@@ -51,8 +51,8 @@ func (id identity) files() []string {
 	return []string{"IdentityFile " + quotePath(id.key), "CertificateFile " + certificate}
 }
 
-// withSpare adds the oldest other grant that opens the account and has its certificate here. A host that is cut off
-// from the brokers knows only the grants from before that. There is one spare, because sshd may allow two attempts.
+// withSpare adds a fallback: the oldest other grant for the account that has a local certificate. A host that has lost
+// contact with the brokers only knows older grants. Only one is added, because sshd may allow just two attempts.
 func (id identity) withSpare(c *cli.Connection, saved []client.Request, host client.Host) identity {
 	now := c.Clock()
 	for _, r := range saved {
@@ -70,7 +70,7 @@ func (id identity) withSpare(c *cli.Connection, saved []client.Request, host cli
 
 var errNoCertificate = errors.New("no certificate found on this computer")
 
-// savedIdentity finds the identity among the certificates that were collected. It asks no broker.
+// savedIdentity chooses an identity from the locally saved certificates, without contacting a broker.
 func savedIdentity(c *cli.Connection, host client.Host, account statement.Account) (identity, error) {
 	live, err := c.Grants.Saved()
 	if err != nil {
@@ -79,10 +79,12 @@ func savedIdentity(c *cli.Connection, host client.Host, account statement.Accoun
 	if len(live) == 0 && account == "" {
 		return identity{}, errNoCertificate
 	}
+
 	r, account, err := chooseGrant(c, slices.Clone(live), host, account)
 	if err != nil || r == nil {
 		return identity{account: account}, err
 	}
+
 	id, err := identityOf(c, *r.Grant, account)
 	if id.grant == nil {
 		return id, err
@@ -90,14 +92,16 @@ func savedIdentity(c *cli.Connection, host client.Host, account statement.Accoun
 	return id.withSpare(c, live, host), err
 }
 
-// collectIdentity finds the identity among the grants that brokers show, and collects its certificate.
+// collectIdentity chooses one of the grants that the brokers list, and fetches its certificate.
 func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	account statement.Account) (identity, error) {
 	live, err := OwnGrants(ctx, c)
 	if err != nil {
 		return identity{}, err
 	}
-	// Several jobs of one machine, or two computers of one person, each have grants that only they can use.
+
+	// Prefer grants that this computer can use. The rest may belong to the user's other computer, or to another job
+	// with the same workload identity.
 	usable := cli.Keep(live, c.CanCertify)
 	if r, _, _ := chooseGrant(c, slices.Clone(usable), host, account); r != nil {
 		live = usable
@@ -106,21 +110,25 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	if err != nil || chosen == nil {
 		return identity{account: account}, err
 	}
+
 	dir, err := c.RuntimeDir()
 	if err != nil {
 		return identity{}, err
 	}
-	// One of the logins that Ansible starts together collects the certificate. Else each would sign for a key of its own.
+	// Ansible starts many logins at once. The lock lets one of them fetch the certificate for all; otherwise each would
+	// sign a request for its own key.
 	unlock := lockDir(dir)
 	defer unlock()
+
 	r, err := c.Grant(ctx, string(chosen.GrantID()))
 	if err != nil {
 		return identity{}, err
 	}
-	saved, _ := c.Grants.Saved() // without them there is no spare
+	saved, _ := c.Grants.Saved() // on error, log in without a spare grant
 	if id, err := identityOf(c, *r.Grant, account); err == nil {
 		return id.withSpare(c, saved, host), nil
 	}
+
 	if _, _, err := Collect(ctx, c, r); err != nil {
 		return identity{}, err
 	}
@@ -132,7 +140,7 @@ func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account
 	if certificate, path := c.Grants.CertificateInFile(grant); certificate != nil {
 		return identity{account: account, grant: &grant, key: path}, nil
 	}
-	certificate, _ := c.Grants.Certificate(grant) // as in an ssh-agent that was forwarded to this machine
+	certificate, _ := c.Grants.Certificate(grant) // it may be in a forwarded ssh-agent
 	path, err := c.Grants.KeyPath(grant.Stem)
 	if err != nil {
 		return identity{}, err
@@ -144,8 +152,8 @@ func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account
 		cli.WriteFile(path+keys.CertificateSuffix, ssh.MarshalAuthorizedKey(certificate), 0o600)
 }
 
-// outdatedIdentity says why a new certificate has to be collected. It returns the identity too if the old one still
-// opens the account, and only lacks what the role has permitted since.
+// outdatedIdentity returns an error that says why a new certificate is needed. It also returns id if the old
+// certificate still allows the login, and only lacks permissions that were added to the role later.
 func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 	certificate, err := keys.ReadCertificate(id.key)
 	if err != nil {
@@ -159,8 +167,9 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 		"now permits", short)
 }
 
-// chooseGrant finds the live grant that lets the person log in on the host. It returns none for their own account,
-// unless a grant opens that too, or they are from a directory and a role would.
+// chooseGrant finds the active grant that lets the user log in to the host. If there is no such grant it returns an
+// error, or just nil for the user's personal account. An SSO user who could request a role for their personal account
+// still gets the error.
 func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	account statement.Account) (*client.Request, statement.Account, error) {
 	own := c.OwnAccount()
@@ -169,12 +178,14 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		phase := r.Grant.Phase(now)
 		return !covers(*r.Grant, host) || (phase != broker.PhaseActive && phase != broker.PhaseWaiting)
 	})
+
 	if account == "" {
 		var err error
 		if account, err = onlyAccount(here, own, host.Token.Name); err != nil {
 			return nil, "", err
 		}
 	}
+
 	slices.SortFunc(here, func(a, b client.Request) int { return keys.Prefer(*a.Grant, *b.Grant, now) })
 	var reasons []string
 	for _, r := range here {
@@ -191,6 +202,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 			return &r, account, nil
 		}
 	}
+
 	if account == "" {
 		return nil, "", cli.Missing("pim-ssh roles", "no active grant lets you log in to %s, and %s has no account of their own",
 			host.Token.Name, c.Person())
@@ -199,6 +211,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	if account == own && (isListed(c) || role == "") {
 		return nil, own, nil
 	}
+
 	hint := "pim-ssh roles"
 	if role != "" {
 		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", role, host.Token.Name, cli.Duration(c.Policy().Roles[role].Default))
@@ -208,13 +221,13 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		host.Token.Name, strings.Join(reasons, ""))
 }
 
-// covers reports whether a grant names a host. Labels name only the hosts that the role reaches.
+// covers reports whether a grant applies to a host. A grant by label only covers hosts that its role selects too.
 func covers(g broker.Grant, host client.Host) bool {
 	return broker.Selects(g, host.Token.Name, host.Token.Labels)
 }
 
-// checkOpens reports why a host refuses a grant, now or once it starts. It leaves out what this machine may be wrong
-// about: that the grant is from the future, and that the policy has expired.
+// checkOpens returns the reason why a host would refuse a grant, now or once it starts. It skips two checks that this
+// computer could get wrong: whether the grant is dated in the future, and whether the policy has expired.
 func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error {
 	h := broker.Host{Name: host.Token.Name, Labels: host.Token.Labels, Admitted: host.Token.AdmittedAt()}
 	grant.Expires = broker.Never
@@ -233,8 +246,8 @@ func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[stateme
 	}
 }
 
-// onlyAccount returns the one account that the live grants on the host open, or the person's own when they open none
-// or that too.
+// onlyAccount picks the account when the user named none. It returns the personal account if the grants include it or
+// give no account at all. Otherwise they must give exactly one account.
 func onlyAccount(here []client.Request, own statement.Account, host statement.HostName) (statement.Account, error) {
 	var opened []statement.Account
 	for _, r := range here {
@@ -291,13 +304,13 @@ func rolesOpening(c *cli.Connection, host client.Host, account statement.Account
 	return names
 }
 
-// OwnGrants returns the person's waiting and active grants.
+// OwnGrants returns the user's waiting and active grants.
 func OwnGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	all, err := grantsOf(ctx, c, (*api.Client).OwnGrants, c.MayOwn)
 	return slices.DeleteFunc(all, func(r client.Request) bool { return !c.Owns(r) }), err
 }
 
-// AllGrants returns the waiting and active grants that concern the person.
+// AllGrants returns the waiting and active grants that concern the user.
 func AllGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	return grantsOf(ctx, c, (*api.Client).Grants, func(statement.Person) bool { return true })
 }

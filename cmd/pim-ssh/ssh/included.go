@@ -17,8 +17,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// includedPath is the file that the person's ssh_config includes. It has paths of this machine, so it is not in the
-// configuration directory, which people copy between machines.
+// includedPath returns the path of the generated file that the user's ssh_config includes. The file contains local
+// paths, so it is kept out of the configuration directory, which users copy between machines.
 func includedPath(env *cli.Env) (string, error) {
 	state, err := env.StateDir()
 	if err != nil {
@@ -37,10 +37,11 @@ const (
 // writtenBySetup is the first line of the files that setup writes.
 const writtenBySetup = "# Written by pim-ssh setup.\n"
 
-// probeHost is no host. The included file names itself as its IdentityFile, so ssh -G shows whether ssh reads the file.
+// probeHost is a dummy host name. The included file sets this host's IdentityFile to the file's own path, so ssh -G
+// shows whether ssh reads the file.
 const probeHost = "pim-ssh.invalid"
 
-// writeIncluded writes the included file. ssh has to accept it, because one unknown keyword would stop every
+// writeIncluded writes the included file and checks that ssh accepts it, because one unknown keyword would break every
 // connection.
 func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	path, errPath := includedPath(env)
@@ -52,10 +53,13 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err := checkPaths(`"%$*?[\`+"\n", path, logins.dir, program); err != nil {
 		return "", err
 	}
-	// ssh reads every file in logins, so a damaged one has to go. The next login makes a private directory.
+
+	// ssh includes the files in logins.dir, so remove the directory in case one is damaged. The next login recreates it
+	// with private permissions.
 	if err := cmp.Or(makePrivate(env, filepath.Dir(path)), os.RemoveAll(logins.dir)); err != nil {
 		return "", err
 	}
+
 	names := knownNames(env, filepath.Dir(path))
 	if len(names) == 0 { // the saved hosts may be lost, with no broker to fetch them from
 		names = listedHosts(path)
@@ -65,14 +69,17 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		return "", err
 	}
 	criteria = strings.Replace(criteria, " --port ", profileFlag(env)+" --port ", 1)
+
 	loginConfigs := quotePath(filepath.Join(logins.dir, "*.conf"))
 	if env.Windows {
 		loginConfigs = includeArgument(env, filepath.Join(logins.dir, "*.conf"))
 	}
 	options := slices.Concat(strictHostKeys, []string{"Include " + loginConfigs})
 	if hasKnownHostsCommand(ctx, env) {
-		options = append(options, knownHostsCommand(program)+profileFlag(env)) // unless the login's file has a quicker one
+		// A login's own file may override this with a faster command.
+		options = append(options, knownHostsCommand(program)+profileFlag(env))
 	}
+
 	text := writtenBySetup + matchBlock("originalhost "+probeHost, []string{"IdentityFile " + quotePath(path)}) +
 		matchBlock(criteria, options)
 	if err := cli.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -82,7 +89,8 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		os.Remove(path)
 		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh rejected the generated configuration: %v", err)
 	}
-	if env.Windows || strings.Contains(path, "'") { // the shell could not run this check
+
+	if env.Windows || strings.Contains(path, "'") { // the spare file's cmp command would not work here
 		return path, nil
 	}
 	unlessIntact := fmt.Sprintf(`!exec "exec cmp -s '%s' '%[1]s%s' 2>/dev/null" exec "`, path, copySuffix)
@@ -93,15 +101,16 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 
 // makePrivate keeps others out of a directory from which ssh includes files.
 func makePrivate(env *cli.Env, dir string) error {
-	_ = os.Chmod(dir, 0o700)               // the check finds out
-	if env.CheckPrivate(dir+"/.") != nil { // it may be a link
+	_ = os.Chmod(dir, 0o700)               // CheckPrivate catches a failure
+	if env.CheckPrivate(dir+"/.") != nil { // "/." follows dir if it is a symlink
 		return cli.Invalid("set XDG_STATE_HOME to a directory that you own, or connect with pim-ssh access ssh",
 			"cannot use %s in ssh_config, because it is not a private directory", dir)
 	}
 	return nil
 }
 
-// programPath prefers the name in PATH to the file that it links to: a package manager moves that at each upgrade.
+// programPath returns the path of this program. It prefers a symlink in PATH to its target, because package managers
+// move the target at each upgrade.
 func programPath() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -115,9 +124,9 @@ func programPath() (string, error) {
 	return self, nil
 }
 
-// matchCriteria returns the Match line that runs the program. It lists the hosts, so that ssh to any other host needs
-// neither a shell nor the program. ssh passes account and host to the shell, and they may come from a stranger's URL
-// (CVE-2023-51385). So it runs nothing for an account with characters that the shell would obey.
+// matchCriteria returns the criteria of the Match line that runs pim-ssh match. They list the hosts, so that ssh to any
+// other host starts neither a shell nor this program. ssh passes the account and host to the shell, and they may come
+// from an untrusted URL (CVE-2023-51385), so accounts with shell metacharacters are excluded.
 func matchCriteria(program string, windows bool, addresses []string) (string, error) {
 	command := "test -x '" + program + "' && exec '" + program + "'"
 	special := "'"
@@ -134,12 +143,12 @@ func matchCriteria(program string, windows bool, addresses []string) (string, er
 		command), err
 }
 
-// hostList returns the patterns of ssh_config that match these names and addresses on any port. Unless there are very
-// many, they match nothing else. It adds them to any patterns that it is given.
+// hostList returns an ssh_config pattern list that matches the given patterns, and the addresses on any port. It
+// matches other hosts too only if it had to be shortened to maxPatterns.
 func hostList(addresses []string, patterns ...string) string {
 	for _, address := range addresses {
 		host, _ := hostaddr.Split(address)
-		// A pool's pattern has one *, and more than that.
+		// Allow a single *, as in a pool's pattern, but not a bare wildcard.
 		if !plainHost.MatchString(strings.Replace(host, "*", "x", 1)) || strings.Trim(host, "*.") == "" {
 			continue
 		}
@@ -149,11 +158,13 @@ func hostList(addresses []string, patterns ...string) string {
 			patterns = append(patterns, host+".")
 		}
 	}
+
 	slices.Sort(patterns)
 	patterns = shorten(slices.Compact(patterns))
+
 	excluded := []string{"!" + probeHost} // a list cannot be empty
 	if slices.ContainsFunc(patterns, func(pattern string) bool { return strings.Contains(pattern, "*") }) {
-		for _, c := range "'" + cmdSpecial { // as for accounts
+		for _, c := range "'" + cmdSpecial { // exclude shell metacharacters, as matchCriteria does for accounts
 			excluded = append(excluded, "!*"+string(c)+"*")
 		}
 	}
@@ -163,12 +174,13 @@ func hostList(addresses []string, patterns ...string) string {
 // maxPatterns keeps ssh fast: it reads the list at every connection, to any host.
 const maxPatterns = 4000
 
-// shorten cuts sorted patterns to the longest prefixes of which there are at most maxPatterns. For a host that only
-// shares such a prefix, pim-ssh match runs and exits with 1.
+// shorten reduces sorted patterns to at most maxPatterns by replacing them with wildcard prefixes, kept as long as
+// possible. If an unrelated host matches a prefix, pim-ssh match runs and exits with 1.
 func shorten(patterns []string) []string {
 	if len(patterns) <= maxPatterns {
 		return patterns
 	}
+
 	cut := func(length int) (prefixes []string) {
 		for _, pattern := range patterns {
 			if prefix := pattern[:min(length, len(pattern))]; len(prefixes) == 0 || prefixes[len(prefixes)-1] != prefix {
@@ -180,10 +192,12 @@ func shorten(patterns []string) []string {
 		}
 		return prefixes
 	}
+
 	length := 1
 	for len(cut(length+1)) <= maxPatterns {
 		length++
 	}
+
 	prefixes := cut(length)
 	for i, prefix := range prefixes {
 		if len(prefix) == length {
@@ -193,13 +207,14 @@ func shorten(patterns []string) []string {
 	return prefixes
 }
 
-// UpdateHostList tells ssh of the hosts that this program has learnt since setup. The included file has the time of
-// the hosts that it lists, so a few calls of stat are enough to see that nothing is new.
+// UpdateHostList adds newly learnt hosts to the included file. It sets the file's modification time to that of the
+// saved hosts, so a few stat calls are enough to see that nothing has changed.
 func UpdateHostList(env *cli.Env) {
 	path, err := includedPath(env)
 	if err != nil {
 		return
 	}
+
 	seenAt := namesChangedAt(env, filepath.Dir(path))
 	names := sync.OnceValue(func() []string { return knownNames(env, filepath.Dir(path)) })
 	for _, file := range []string{path, path + copySuffix, path + spareSuffix} {
@@ -211,28 +226,29 @@ func UpdateHostList(env *cli.Env) {
 			env.Term.Warn("cannot add new hosts to the ssh configuration: %s; try: pim-ssh login --setup", err)
 			continue
 		}
-		_ = os.Chtimes(file, time.Time{}, seenAt) // else the next command reads the hosts again
+		_ = os.Chtimes(file, time.Time{}, seenAt) // on error, the next command just repeats the update
 	}
 }
 
-// WarnIfMoved reports an included file that setup wrote at another path. ssh reads it, but then looks for each login's
-// options in the old place, and perhaps for this program too.
+// WarnIfMoved warns if the included file has moved since setup. ssh would still look for each login's options in the
+// old place, and perhaps for this program too.
 func WarnIfMoved(env *cli.Env) {
-	path, _ := includedPath(env)     // none without a home
-	included, _ := os.ReadFile(path) // none before setup
+	path, _ := includedPath(env)     // "" if there is no home directory
+	included, _ := os.ReadFile(path) // the file does not exist before setup
 	_, rest, found := strings.Cut(string(included), `IdentityFile "`)
 	writtenAt, _, _ := strings.Cut(rest, `"`)
 	if !found || writtenAt == filepath.ToSlash(path) {
 		return
 	}
-	before, _ := os.Stat(writtenAt) // a missing file is not the same
+	before, _ := os.Stat(writtenAt) // SameFile is false for a missing file
 	now, _ := os.Stat(path)
 	if !os.SameFile(before, now) {
 		env.Term.Warn("ssh cannot use your grants, because %s has moved; try: pim-ssh login --setup", writtenAt)
 	}
 }
 
-// replaceHostList removes no host, because damage to the saved hosts must not relax the check of its key. Setup does.
+// replaceHostList adds names to the host list in an included file. Only setup removes hosts, because damage to the
+// saved hosts must not turn off host key checking.
 func replaceHostList(path string, names []string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -258,7 +274,7 @@ func cutHostList(included []byte) (before, list, after string) {
 
 // listedHosts returns the patterns for which an included file runs pim-ssh match.
 func listedHosts(path string) []string {
-	data, _ := os.ReadFile(path) // a missing file lists none
+	data, _ := os.ReadFile(path) // a missing file gives an empty list
 	_, list, _ := cutHostList(data)
 	return slices.DeleteFunc(strings.Split(list, ","), func(pattern string) bool { return strings.HasPrefix(pattern, "!") })
 }
@@ -270,7 +286,7 @@ func isLost(env *cli.Env, address string) bool {
 		is, _ := filepath.Match(pattern, host)
 		return is
 	}
-	path, _ := includedPath(env) // none without a home
+	path, _ := includedPath(env) // "" if there is no home directory
 	return slices.ContainsFunc(listedHosts(path), matches) &&
 		!slices.ContainsFunc(strings.Split(hostList(knownNames(env, filepath.Dir(path))), ","), matches)
 }

@@ -28,7 +28,7 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh known-hosts db1",
 		Args:    cli.OneArg("HOST", "pim-ssh known-hosts db1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// ssh asks for every host, also for those that are not ours, and refuses the host if this command fails.
+			// ssh refuses the host if this command fails, so errors are ignored for hosts that are not enrolled.
 			if err := printKnownHosts(cmd.Context(), env, args[0], withoutCertificate(offered)); err != nil && isOurs(env, args[0]) {
 				return err
 			}
@@ -47,12 +47,13 @@ func isOurs(env *cli.Env, host string) bool {
 	return err == nil && (client.HasSeenHost(state, host) || isLost(env, host))
 }
 
-// printKnownHosts prints nothing for an unknown host.
+// printKnownHosts prints a host's keys in known_hosts format, or nothing if the host is unknown.
 func printKnownHosts(ctx context.Context, env *cli.Env, asked, offered string) error {
 	a, err := attemptOf(env, findCaller())
 	if err != nil {
 		return err
 	}
+
 	hosts, err := a.KnownHosts(asked)
 	isRefused := func() bool {
 		return offered != noKeyYet && !slices.Contains(strings.Fields(knownHostsLines(hosts, asked)), offered)
@@ -63,6 +64,7 @@ func printKnownHosts(ctx context.Context, env *cli.Env, asked, offered string) e
 		}
 		hosts, err = a.KnownHosts(asked)
 	}
+
 	if isRefused() && !a.ssh.refusesUnknownKeys(ctx) {
 		return cli.Denied("ask an operator whether the machine was replaced", "the server's key is not a host key of %s", asked)
 	}
@@ -82,7 +84,7 @@ func knownHostsLines(hosts map[statement.HostName]client.Host, asked string) (li
 // refusesUnknownKeys is false if the user's own StrictHostKeyChecking, which overrides ours, accepts a key without
 // asking. Then only a failure of KnownHostsCommand stops ssh.
 func (p sshProcess) refusesUnknownKeys(ctx context.Context) bool {
-	settings, _ := askSSH(ctx, p.args...) // no answer counts as no
+	settings, _ := askSSH(ctx, p.args...) // on error, assume that ssh accepts unknown keys
 	return slices.Contains([]string{"true", "ask"}, settings.first("stricthostkeychecking"))
 }
 

@@ -11,7 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// LoginCommands returns the ssh commands that a grant allows; for a grant of sudo alone, the login in which sudo works.
+// LoginCommands returns the ssh commands that a grant allows. For a sudo-only grant, they log in to the user's personal
+// account.
 func LoginCommands(env *cli.Env, g broker.Grant, hosts []statement.HostName) []string {
 	var out []string
 	program := Program(env)
@@ -32,16 +33,19 @@ func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 	if c.Term.Columns() == 0 || c.JSON() || g.Admin != "" || g.Phase(c.Clock()) != broker.PhaseActive {
 		return
 	}
+
 	id := cli.ShortID(g.ID)
 	if certificate, _ := c.Grants.Certificate(g); certificate == nil {
 		c.Term.Info("to use %s on this computer, first run: pim-ssh access cert %s", id, id)
 		return
 	}
+
 	hosts, _ := c.HostsUnder(ctx, g, api.HostFilter{Limit: 1})
 	commands := LoginCommands(c.Env, g, hosts)
 	if len(commands) == 0 {
 		return
 	}
+
 	// Info would double the backslash of CORP\alice in an argument, so backslashes go into the format.
 	parts := []any{id}
 	for part := range strings.SplitSeq(commands[0], `\`) {

@@ -20,12 +20,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// logins is the directory of what one login leaves for the next minute. Above all that is the ssh_config of each
-// destination: Match exec can only say yes or no, but ssh reads an Include below it after the command has run. So
-// pim-ssh match answers by writing a file.
+// logins is a directory of short-lived files, mainly one ssh_config fragment for each destination. A Match exec command
+// can only succeed or fail, but ssh reads the Include below it after the command has run. So pim-ssh match passes
+// options to ssh by writing a file here.
 //
-// It is not in the runtime directory: that may be in /tmp, and ssh refuses every host if somebody else's file is
-// included.
+// The runtime directory is not used because it may be in /tmp, and ssh refuses every connection if an included file
+// belongs to another user.
 type logins struct {
 	dir string
 	env *cli.Env
@@ -36,7 +36,7 @@ func loginsOf(env *cli.Env) (logins, error) {
 	return logins{filepath.Join(state, "logins"), env}, err
 }
 
-// loginFileLife is the age from which the next login removes a file. Every ssh to an enrolled host reads all of them.
+// Each login removes the files that are older than loginFileLife, because every ssh to an enrolled host reads them all.
 const loginFileLife = time.Minute
 
 var (
@@ -54,33 +54,36 @@ func (d destination) check() error {
 	return nil
 }
 
-// write gives ssh the options for a destination, and for a host's name also its address.
+// write saves the ssh options for a destination. If the destination is a host's name, it adds the host's address.
 func (l logins) write(d destination, host client.Host, options []string) error {
 	unlock, err := l.lockAndSweep()
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	if setupNeedsHostKeyFile(l.env) {
 		file, err := l.writeHostKeyFile(host)
 		if err != nil {
 			return err
 		}
-		if !l.env.Windows { // there anybody can make C:\etc
+		if !l.env.Windows { // on Windows, any user can create C:\etc
 			file += " /etc/ssh/ssh_known_hosts"
 		}
 		options = append(options, "GlobalKnownHostsFile "+file)
 	} else if program, err := programPath(); err == nil && len(host.Keys) > 0 {
 		options = append(options, quickKnownHostsCommand(program, host)+profileFlag(l.env))
 	}
+
 	if err := l.separatePorts(d); err != nil {
 		return err
 	}
 	if d.hostName() != host.Token.Name {
 		return l.writeConfig(d, options)
 	}
+
 	address, port := cli.HostAddress(host)
-	// Once HostName is set, ssh also takes the file of an earlier login by that address.
+	// Once HostName is set, the file of an earlier login to that address matches too, so update that file as well.
 	dialled := destination{d.account, address, cmp.Or(port, d.port)}
 	if err := l.separatePorts(dialled); err != nil {
 		return err
@@ -89,6 +92,7 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 		host.Token.Pool == "" { // the address of a pool's host may be another host's
 		err = l.writeConfig(dialled, options)
 	}
+
 	options = append(options, "HostKeyAlias "+string(host.Token.Name), "HostName "+address)
 	if port != "" {
 		options = append(options, "Port "+port)
@@ -96,9 +100,9 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 	return errors.Join(err, l.writeConfig(d, options))
 }
 
-// forgetLogin removes the options of an earlier login, whose host keys may no longer count.
+// forgetLogin removes the options of an earlier login, whose host keys may no longer be valid.
 func forgetLogin(env *cli.Env, d destination) {
-	l, _ := loginsOf(env) // there are none without a home
+	l, _ := loginsOf(env) // without a home directory there is nothing to remove
 	os.Remove(l.configOf(d))
 	os.Remove(l.configOf(destination{d.account, d.host, defaultPort}))
 }
@@ -116,7 +120,7 @@ func (l logins) writeConfig(d destination, options []string) error {
 	return l.renew(l.configOf(d), matchBlock(criteria, options))
 }
 
-// portCriterion makes ssh start a shell, because Match cannot compare ports itself.
+// portCriterion returns a Match criterion for a port. It needs a shell, because Match cannot compare ports itself.
 func portCriterion(port string) string { return ` exec "test %p = ` + port + `"` }
 
 // portsMarkOf is a file that exists while an address is in use with a port other than the default.
@@ -134,7 +138,7 @@ func (l logins) separatePorts(d destination) error {
 		return err
 	}
 	path := l.configOf(destination{d.account, d.host, defaultPort})
-	text, _ := os.ReadFile(path) // usually there is none
+	text, _ := os.ReadFile(path) // the file usually does not exist
 	match, options, found := strings.Cut(string(text), "\n")
 	if !found || strings.HasSuffix(match, portCriterion(defaultPort)) {
 		return nil
@@ -142,8 +146,8 @@ func (l logins) separatePorts(d destination) error {
 	return l.renew(path, match+portCriterion(defaultPort)+"\n"+options)
 }
 
-// renew makes a file last for another minute. It replaces only one that differs: Windows refuses that while an ssh
-// reads it.
+// renew writes a file, or only updates its modification time if the content is unchanged. Windows cannot replace a file
+// while ssh is reading it.
 func (l logins) renew(path, text string) error {
 	if old, _ := os.ReadFile(path); string(old) == text {
 		return os.Chtimes(path, time.Time{}, l.env.Now())
@@ -151,13 +155,14 @@ func (l logins) renew(path, text string) error {
 	return cli.WriteFile(path, []byte(text), 0o600)
 }
 
-// lockAndSweep removes the old files. The lock keeps it from removing one that another login has just renewed.
+// lockAndSweep locks the directory and removes old files. The lock keeps it from removing a file that another login has
+// just renewed.
 func (l logins) lockAndSweep() (unlock func(), err error) {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return nil, err
 	}
 	unlock = lockDir(l.dir)
-	files, _ := os.ReadDir(l.dir) // the next login sweeps again
+	files, _ := os.ReadDir(l.dir) // on error, the next login cleans up
 	for _, file := range files {
 		if file.Name() != "lock" && !l.isYounger(file.Name(), loginFileLife) {
 			os.Remove(filepath.Join(l.dir, file.Name()))
@@ -166,8 +171,8 @@ func (l logins) lockAndSweep() (unlock func(), err error) {
 	return unlock, nil
 }
 
-// lockDir locks nothing where that is not possible, as on some network file systems. At worst, one of several logins that
-// start together then has to be repeated.
+// lockDir locks a directory. If locking fails, as on some network file systems, it continues without the lock. At
+// worst, one of several concurrent logins then has to be repeated.
 func lockDir(dir string) (unlock func()) {
 	path := filepath.Join(dir, "lock")
 	unlock, err := lockedfile.MutexAt(path).Lock()
@@ -178,13 +183,14 @@ func lockDir(dir string) (unlock func()) {
 	return unlock
 }
 
-// isYounger is false also for a file that does not exist, or that was written before the clock was set far back.
+// isYounger reports whether a file exists and is younger than the given age. A file dated far in the future counts as
+// old, in case the clock was set back.
 func (l logins) isYounger(name string, than time.Duration) bool {
 	info, err := os.Stat(filepath.Join(l.dir, name))
 	return err == nil && l.env.Now().Sub(info.ModTime()).Abs() < than
 }
 
-// note makes an empty file, whose age isYounger tells.
+// note creates an empty marker file, for isYounger to check later.
 func (l logins) note(name string) error {
 	unlock, err := l.lockAndSweep()
 	if err != nil {
@@ -194,13 +200,14 @@ func (l logins) note(name string) error {
 	return cli.WriteFile(filepath.Join(l.dir, name), nil, 0o600)
 }
 
-// notePrepared records that a process of ssh has been given its options, and the person has been told what is wrong.
-// It follows write, which has made and swept the directory.
+// notePrepared records that an ssh process has its options, and that the user has seen any errors. Call it after write,
+// which creates the directory.
 func (l logins) notePrepared(pid int, account statement.Account) error {
 	return os.WriteFile(filepath.Join(l.dir, keys.LoginName(account, strconv.Itoa(pid))), nil, 0o600)
 }
 
-// wasPrepared forgets after a few seconds, before another process can have the same id.
+// wasPrepared reports whether notePrepared was called for this process in the last few seconds. The limit guards
+// against PID reuse.
 func (l logins) wasPrepared(pid int, account statement.Account) bool {
 	return l.isYounger(keys.LoginName(account, strconv.Itoa(pid)), 5*time.Second)
 }

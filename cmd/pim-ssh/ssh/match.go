@@ -49,13 +49,13 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 
 const defaultPort = "22"
 
-// destination is where ssh is about to log in, after the person's own ssh_config.
+// destination is where ssh is about to log in, after applying the user's own ssh_config.
 type destination struct {
 	account    statement.Account
 	host, port string
 }
 
-// address is the destination as known_hosts and tokens write it.
+// address formats the destination as in known_hosts and enrolment tokens.
 func (d destination) address() string {
 	if d.port == defaultPort {
 		return d.host
@@ -63,7 +63,7 @@ func (d destination) address() string {
 	return "[" + d.host + "]:" + d.port
 }
 
-// find returns the enrolled host that is meant. Another port of that machine is another server.
+// find returns the enrolled host at the destination. A different port on the same machine is a different server.
 func (d destination) find(known map[statement.HostName]client.Host) (client.Host, bool) {
 	if host, named := known[d.hostName()]; named && d.port == defaultPort {
 		return host, true
@@ -74,6 +74,7 @@ func (d destination) find(known map[statement.HostName]client.Host) (client.Host
 			return cmp.Or(port, defaultPort) == d.port
 		})
 	})
+
 	if host, named := known[d.hostName()]; named {
 		return host, true
 	}
@@ -85,8 +86,9 @@ func (d destination) hostName() statement.HostName {
 	return statement.HostName(strings.ToLower(strings.TrimSuffix(d.host, ".")))
 }
 
-// match succeeds for an enrolled host, also without a grant: a host that only observes may let the person in. It also
-// succeeds after an error, because ssh takes any failure to mean "not enrolled", and then accepts an unknown host key.
+// match succeeds for an enrolled host even without a grant, since a host in observe mode may allow the login. It also
+// succeeds after an error, because ssh takes any failure to mean "not enrolled", and may then accept an unknown host
+// key.
 func match(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	if env.Getenv(askingSSH) != "" || d.check() != nil || (!isOurs(env, d.address()) && !isAdded(env, d)) {
 		return cli.ErrNo
@@ -108,6 +110,7 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 	if isAccessSSH(env, caller.pid) {
 		return cli.ErrNo
 	}
+
 	a, err := attemptOf(env, caller)
 	if err != nil {
 		return err
@@ -115,13 +118,15 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 	if err := a.learnNewHost(ctx, d); err != nil {
 		return err
 	}
+
 	if a.logins.wasPrepared(caller.pid, d.account) { // Match final makes ssh read its configuration twice
 		if err := a.findHost(d); err != nil {
 			return err
 		}
-		id, _ := savedIdentity(a.Connection, a.host, d.account) // the first time said what is wrong
+		id, _ := savedIdentity(a.Connection, a.host, d.account) // the first pass already showed any error
 		return a.logins.write(d, a.host, a.offer(id))
 	}
+
 	id, err := a.confirmed(ctx, func() (identity, error) {
 		if err := a.findHost(d); err != nil {
 			return identity{}, err
@@ -134,6 +139,7 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 	if ctx.Err() == nil { // after Ctrl-C, ssh has ended and the shell shows its prompt
 		env.ShowError(cli.Cause(err))
 	}
+
 	options := a.offer(id)
 	if id.grant == nil && (err == nil || broker.KindOf(err) == broker.Missing) {
 		options = a.withoutGrants(ctx)
@@ -145,7 +151,7 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 	return a.logins.notePrepared(caller.pid, d.account)
 }
 
-// findHost looks for the destination among the hosts that were seen. It returns cli.ErrNo for another one.
+// findHost sets a.host from the saved hosts. It returns cli.ErrNo if the destination is not among them.
 func (a *attempt) findHost(d destination) error {
 	known, err := a.KnownHosts(d.address())
 	if err != nil {
@@ -162,7 +168,7 @@ func (a *attempt) findHost(d destination) error {
 // brokerTimeout is how long a login without a certificate waits for the first answer of a broker.
 const brokerTimeout = 5 * time.Second
 
-// findIdentity tries the certificates that are here, then the brokers, then the person.
+// findIdentity tries the local certificates, then the brokers, and finally prompts the user to request a role.
 func (a *attempt) findIdentity(ctx context.Context, account statement.Account, request Requester) (identity, error) {
 	isOwn := account == a.OwnAccount() && isListed(a.Connection)
 	if !isOwn && !a.hasRole(account) {
@@ -171,6 +177,7 @@ func (a *attempt) findIdentity(ctx context.Context, account statement.Account, r
 	if !a.hasRole(account) {
 		return identity{}, nil
 	}
+
 	saved, unusable := savedIdentity(a.Connection, a.host, account)
 	if isOwn && (unusable != nil || saved.grant == nil) {
 		return a.ownIdentity(ctx, account)
@@ -178,6 +185,7 @@ func (a *attempt) findIdentity(ctx context.Context, account statement.Account, r
 	if unusable == nil {
 		return saved, nil
 	}
+
 	id, err := a.collectOrRequest(ctx, account, request)
 	if err == nil || ctx.Err() != nil || broker.KindOf(err) == broker.Missing {
 		return id, err
@@ -201,6 +209,7 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	if err := a.update(ctx, brokerTimeout); err != nil {
 		return identity{}, err
 	}
+
 	c := a.Connection
 	host := a.host
 	prompts := !c.NoInput && logsIn(a.ssh.args) && term.HasTTY()
@@ -209,10 +218,12 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 			return identity{}, err
 		}
 	}
+
 	id, noGrant := collectIdentity(ctx, c, host, account)
 	if broker.KindOf(noGrant) != broker.Missing {
 		return id, noGrant
 	}
+
 	roles := rolesOpening(c, host, account)
 	pending, err := FindPending(ctx, c, func(r client.Request) bool {
 		selected := policy.Selector{Names: r.Hosts, Labels: r.Labels}.Selects(host.Token.Name, host.Token.Labels)
@@ -224,6 +235,7 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	if pending != nil {
 		noGrant = pendingError(*pending, emergencyHint(c, host, account))
 	}
+
 	if !prompts {
 		return identity{}, noGrant
 	}

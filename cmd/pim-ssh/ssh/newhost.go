@@ -12,21 +12,23 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// learnNewHost asks the brokers about a host that this computer has lost, or that may have enrolled a moment ago: one in
-// a pool, or one that this user has added. If it fails, ssh must accept no unknown key for the name, or brokers could
-// get a key accepted by hiding it.
+// learnNewHost asks the brokers about a host that is missing from the saved hosts, or that may have just enrolled: a
+// pool host, or one that this user added. If this fails, ssh must reject unknown keys for the name. Otherwise brokers
+// could get any key accepted by hiding the host.
 func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	name := d.hostName()
 	added, err := a.SavedLines(invite.Host)
 	if err != nil {
 		return err
 	}
+
 	asked := d.savedAs(added)
 	line, isAdded := added.Load(asked)
 	pool, inPool := a.Policy().PoolOf(string(name))
 	if !isAdded && (!inPool || d.port != defaultPort) {
 		return a.recoverHost(ctx, d.address())
 	}
+
 	welcome := func(host client.Host) {
 		if _, isNew := added.Load(string(host.Token.Name)); isNew {
 			a.Term.Warn("%s has joined with the identity %s; check that pim-hostd join printed the same", host.Token.Name,
@@ -41,6 +43,7 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 		welcome(a.host)
 		return nil
 	}
+
 	enrolled, err := a.fetchHosts(ctx, brokerTimeout, hostaddr.Canonical(asked))
 	host, isEnrolled := enrolled[name]
 	if !isEnrolled {
@@ -61,7 +64,7 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 		"%s has not joined yet, so ssh accepts only a host key that is in your known_hosts", name)
 }
 
-// recoverHost fetches a host again if damage has removed it from the saved hosts, or keeps it from verifying.
+// recoverHost fetches a host again if its saved copy is lost or damaged.
 func (a *attempt) recoverHost(ctx context.Context, address string) error {
 	known, err := a.KnownHosts(address)
 	if len(known) > 0 {
@@ -78,13 +81,13 @@ func (a *attempt) recoverHost(ctx context.Context, address string) error {
 	return cli.Missing("pim-ssh login --setup", "ssh's configuration lists %s as enrolled, but the brokers do not", address)
 }
 
-// isAdded reports whether this user has printed a line for the destination, and ssh has not seen that host yet.
+// isAdded reports whether this user has created a join code for the destination, and ssh has not seen that host yet.
 func isAdded(env *cli.Env, d destination) bool {
 	added, err := env.SavedLines(invite.Host)
 	return err == nil && slices.Contains(added.Names(), d.savedAs(added))
 }
 
-// savedAs returns the name under which to look for the destination's line.
+// savedAs returns the name under which the destination's join code would be saved.
 func (d destination) savedAs(added cli.SavedLines) string {
 	if key := cli.AddressKey(d.address()); slices.Contains(added.Names(), key) {
 		return key
@@ -94,7 +97,7 @@ func (d destination) savedAs(added cli.SavedLines) string {
 
 // knownNames returns the hosts for which ssh runs pim-ssh match.
 func knownNames(env *cli.Env, state string) []string {
-	added, _ := env.SavedLines(invite.Host) // the caller has the state directory
+	added, _ := env.SavedLines(invite.Host) // the caller has already found the state directory
 	return append(client.SeenHostNames(state), added.Names()...)
 }
 

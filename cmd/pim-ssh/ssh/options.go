@@ -8,9 +8,10 @@ import (
 )
 
 var (
-	// valueOption matches options of ssh(1) of which the last takes a value: its letter, and an attached value.
+	// valueOption matches a group of ssh(1) flags whose last flag takes a value. It captures that flag's letter and any
+	// attached value.
 	valueOption = text.LazyRegexp(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
-	// noLoginOption matches options among which is -G, which prints the configuration, or -O, which controls a master.
+	// noLoginOption matches a group of flags that contains -G (print the configuration) or -O (control a master).
 	noLoginOption = text.LazyRegexp(`^-[46AaCfgKkMNnqsTtVvXxYy]*[GO]`)
 	userSetting   = text.LazyRegexp(`^(?i:user)[ =]+"?([^"]+)"?$`)
 	// ownFlag matches the flags of pim-ssh itself, with their values attached.
@@ -24,6 +25,7 @@ func HostFirst(args []string) []string {
 	if command < 0 || args[command] != "ssh" {
 		return args
 	}
+
 	own := slices.Clone(args[:command+1])
 	rest := args[command+1:]
 	var options []string
@@ -36,6 +38,7 @@ func HostFirst(args []string) []string {
 			options = append(options, option...)
 		}
 	}
+
 	if len(rest) == 0 {
 		return own
 	}

@@ -10,16 +10,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// A person's own account may open without a grant too. So a grant for it only adds a certificate to what ssh offers
-// anyway, and a listed person is never asked for a reason or kept waiting.
+// A user may be able to log in to their personal account without a grant. So a grant only adds a certificate to the
+// keys that ssh offers anyway, and a user who is listed in the policy is never prompted for a reason or kept waiting.
 
 func isListed(c *cli.Connection) bool {
 	_, listed := c.Policy().People[c.Person()]
 	return listed
 }
 
-// ownIdentity finds a grant for the person's own account, for which no certificate is here. It asks brokers only if a
-// role would give one.
+// ownIdentity looks for a grant for the user's personal account when there is no local certificate. It asks the brokers
+// only if the user is eligible for a role that gives this account.
 func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (identity, error) {
 	none := identity{account: account}
 	if roleFor(a.Connection, a.host, account) == "" || !a.updateBriefly(ctx) {
@@ -34,13 +34,14 @@ func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (i
 // defaultIdentities are the files in ~/.ssh that ssh tries while its configuration names none.
 var defaultIdentities = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk"}
 
-// offer returns the options for an identity. At the person's own account their usual keys follow the certificates, for a
-// host whose agent is dead.
+// offer returns the ssh options for an identity. For a personal account, the user's usual keys are offered after the
+// certificates, in case the host's agent is down.
 func (a *attempt) offer(id identity) []string {
 	options := id.options()
 	if id.key == "" || !id.grant.OpensOwn(id.account) {
 		return options
 	}
+
 	options = slices.DeleteFunc(options, func(option string) bool { return option == identitiesOnly })
 	if id.inAgent { // CertificateFile comes before the keys of the ssh-agent
 		options = append(options, "CertificateFile "+quotePath(id.key+keys.CertificateSuffix))

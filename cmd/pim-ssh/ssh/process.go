@@ -16,7 +16,7 @@ import (
 // sshProcess is the ssh that a login is prepared for.
 type sshProcess struct {
 	pid  int
-	args []string // without the program's name; nil: not known
+	args []string // without the program name; nil if unknown
 }
 
 // findCaller returns the ssh that runs this program: the parent, or the parent of a shell that stayed in between. ssh
@@ -43,8 +43,8 @@ func (s sshSettings) first(keyword string) string {
 	return s[keyword][0]
 }
 
-// askingSSH is set in the environment of an ssh that this program asks for its settings. pim-ssh match then does
-// nothing, so it does not ask again.
+// askingSSH is the environment variable that askSSH sets. pim-ssh match does nothing when it is set, which prevents
+// endless recursion.
 const askingSSH = "PIM_SSH_ASKING_SSH"
 
 // preparedSSH is the variable with the process ID of an ssh that got its options from pim-ssh access ssh. The ssh that
@@ -63,6 +63,7 @@ func askSSH(ctx context.Context, args ...string) (sshSettings, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %.400s", err, bytes.TrimSpace(complaint.Bytes()))
 	}
+
 	settings := sshSettings{}
 	for line := range strings.Lines(string(out)) {
 		keyword, value, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -9,7 +9,7 @@ import (
 
 // readProcess returns the command line and the parent of a process; nothing if it cannot be read.
 func readProcess(pid int) (argv []string, parent int) {
-	// The number of arguments, the program's path, padding, the arguments, the environment.
+	// kern.procargs2 holds argc, the program's path, padding, the arguments and the environment, in that order.
 	raw, errRaw := unix.SysctlRaw("kern.procargs2", pid)
 	info, errInfo := unix.SysctlKinfoProc("kern.proc.pid", pid)
 	if errRaw != nil || errInfo != nil || len(raw) < 4 {

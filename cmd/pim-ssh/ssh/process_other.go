@@ -2,5 +2,5 @@
 
 package ssh
 
-// readProcess knows no command lines here. So plain ssh may be in BatchMode, and asks the person nothing.
+// readProcess is not supported on this system. BatchMode therefore cannot be detected, and plain ssh never prompts.
 func readProcess(int) (argv []string, parent int) { return nil, 0 }

@@ -17,8 +17,8 @@ import (
 // Each profile has its own included file, whose commands name the profile. So ssh runs pim-ssh match for every profile
 // that lists the host, and this file makes sure that at most one of them answers.
 
-// profileFlag returns what ties a command in ssh's configuration to this profile. A command without it, as older
-// releases wrote it, is for the default profile.
+// profileFlag returns the --profile flag for commands in ssh's configuration. It returns "" for the default profile,
+// which matches what older releases wrote.
 func profileFlag(env *cli.Env) string {
 	if env.ProfileName() == cli.DefaultProfile {
 		return ""
@@ -35,13 +35,15 @@ func otherDeployments(env *cli.Env) (others []*cli.Env) {
 			others = append(others, other)
 		}
 	}
-	own, _ := includedPath(env)               // none without a home
-	config, _ := os.ReadFile(configPath(env)) // none before setup
+
+	own, _ := includedPath(env)               // "" if there is no home directory
+	config, _ := os.ReadFile(configPath(env)) // the file may not exist before setup
 	for _, file := range includedFiles(string(config)) {
 		file = strings.Trim(file, `"`)
 		if below, inHome := strings.CutPrefix(file, "~/"); inHome {
 			file = filepath.Join(env.Getenv("HOME"), below)
 		}
+
 		other := env.With(env.Term)
 		other.StateHome = filepath.Join(file, "../..")
 		path, _ := includedPath(other)
@@ -56,9 +58,9 @@ func otherDeployments(env *cli.Env) (others []*cli.Env) {
 	return others
 }
 
-// deploymentOf returns the zero hash for a state directory that has not joined.
+// deploymentOf returns the ID of the deployment that env has joined, or the zero hash.
 func deploymentOf(env *cli.Env) statement.Hash {
-	state, _ := env.StateDir() // the caller has found it
+	state, _ := env.StateDir() // the caller has already found this directory
 	c, err := client.Open(client.Config{Dir: state})
 	if err != nil {
 		return statement.Hash{}
@@ -66,13 +68,14 @@ func deploymentOf(env *cli.Env) statement.Hash {
 	return c.Chain().Deployment()
 }
 
-// Program returns the command that logs in to a host of this deployment. Plain ssh is certain to do that only if there
-// is no other.
+// Program returns the command to suggest for logging in to a host. It is plain "ssh" only if this computer has joined
+// no other deployment.
 func Program(env *cli.Env) string {
 	others := otherDeployments(env)
 	if len(others) == 0 {
 		return "ssh"
 	}
+
 	command := env.InProfile("pim-ssh access") + " ssh"
 	if slices.ContainsFunc(others, func(other *cli.Env) bool { return other.StateHome != "" }) {
 		for name := range strings.FieldsSeq("PIM_SSH_CONFIG XDG_CONFIG_HOME XDG_RUNTIME_DIR XDG_STATE_HOME") {
@@ -96,7 +99,7 @@ func stayInProfile(env *cli.Env, host statement.HostName) []string {
 	return nil
 }
 
-// matchInProfile is match, if the login is certainly meant for this profile.
+// matchInProfile calls match if the login is clearly meant for this profile, and stops ssh if it is ambiguous.
 func matchInProfile(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	err := checkMeant(ctx, env, d)
 	if err == nil {
@@ -109,7 +112,7 @@ func matchInProfile(ctx context.Context, env *cli.Env, d destination, request Re
 	return stopSSH(env, d)
 }
 
-// checkMeant returns cli.ErrNo if the login is another deployment's, and a refusal if that is not clear.
+// checkMeant returns cli.ErrNo if the login is for another deployment, and another error if it is ambiguous.
 func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 	others := otherDeployments(env)
 	wanted := env.Getenv(cli.ProfileVariable)
@@ -117,10 +120,12 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 	if (len(others) == 0 && !wantsOther) || env.Getenv(askingSSH) != "" || d.check() != nil || !mayHaveHost(env, d) {
 		return nil
 	}
+
 	caller := findCaller()
 	if isAccessSSH(env, caller.pid) {
 		return cli.ErrNo
 	}
+
 	var candidates, chosen []string
 	for _, e := range append(others, env) {
 		// After one answer, ssh asks again about the host's address, which another deployment may use too.
@@ -135,6 +140,7 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 			chosen = append(chosen, e.ProfileName())
 		}
 	}
+
 	switch {
 	case len(candidates) == 1 && wantsOther:
 		return cli.Invalid("unset PIM_SSH_PROFILE; or, if the host is new: pim-ssh --profile "+text.ShellWord(wanted)+" host list",
@@ -154,11 +160,11 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 // isBackup reports whether a profile is only a copy of another's state directory.
 func isBackup(other, env *cli.Env) bool {
 	path, _ := includedPath(other)
-	included, _ := os.ReadFile(path) // it names its own path if setup wrote it there
+	included, _ := os.ReadFile(path) // the file contains the path at which setup wrote it
 	return other != env && !strings.Contains(string(included), quotePath(path)) && deploymentOf(other) == deploymentOf(env)
 }
 
-// mayHaveHost reports whether a deployment knows the destination, and not only as a host that was removed.
+// mayHaveHost reports whether the destination may be a host of the deployment. Removed hosts do not count.
 func mayHaveHost(env *cli.Env, d destination) bool {
 	if !isOurs(env, d.address()) || isAdded(env, d) {
 		return isAdded(env, d)
@@ -167,7 +173,7 @@ func mayHaveHost(env *cli.Env, d destination) bool {
 	if err != nil {
 		return true
 	}
-	known, _ := c.KnownHosts(d.address()) // a damaged store proves no removal either
+	known, _ := c.KnownHosts(d.address()) // a read error does not show that the host was removed
 	_, inPool := c.Policy().PoolOf(d.host)
 	return len(known) > 0 || inPool || c.CheckNotRemoved(d.address()) == nil
 }
@@ -175,14 +181,15 @@ func mayHaveHost(env *cli.Env, d destination) bool {
 // claimConnection refuses a shared connection that another profile opened. A ControlPath that depends only on the
 // host's name, as Ansible's does, is the same in both, and the user's setting overrides ours.
 func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error {
-	settings, _ := askSSH(ctx, caller.args...) // there are none if the arguments are unknown
+	settings, _ := askSSH(ctx, caller.args...) // empty if ssh's arguments are unknown
 	socket := settings.first("controlpath")
 	if socket == "" {
 		return nil
 	}
+
 	ownerFile := socket + ".profile"
 	if !exists(socket) {
-		_ = cli.WriteFile(ownerFile, []byte(env.ProfileName()), 0o600) // else ssh cannot create the socket either
+		_ = cli.WriteFile(ownerFile, []byte(env.ProfileName()), 0o600) // if this fails, ssh cannot create the socket either
 		return nil
 	}
 	if owner, _ := os.ReadFile(ownerFile); string(owner) != env.ProfileName() {
@@ -192,8 +199,9 @@ func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error
 	return nil
 }
 
-// stopSSH keeps ssh from logging in. After any exit code ssh would go on, perhaps over a shared connection, but it
-// gives up if Match exec dies of a signal. Windows has neither, so there ssh gets strict checking and no host key.
+// stopSSH aborts the login by killing this process. ssh continues after any exit code, perhaps over a shared
+// connection, but gives up if Match exec dies of a signal. Windows has neither signals nor shared connections, so there
+// ssh is left with strict checking and no host key.
 func stopSSH(env *cli.Env, d destination) error {
 	if env.Windows {
 		forgetLogin(env, d)

@@ -13,7 +13,7 @@ import (
 func Route(ctx context.Context, destination string) (address string, isProxied bool) {
 	host, port := hostaddr.Split(destination)
 	entry := hostEntryOf(ctx, host, nil)
-	if !entry.hasProxyCommand { // only that command may understand the HostName
+	if !entry.hasProxyCommand { // with a ProxyCommand, HostName need not be a real address
 		host = cmp.Or(entry.hostName, host)
 	}
 	return net.JoinHostPort(host, cmp.Or(port, entry.port, defaultPort)), entry.hasProxyJump || entry.hasProxyCommand

@@ -44,8 +44,8 @@ type setupJSON struct {
 	Keys    string `json:"keys"` // the directory of ACCOUNT@HOST and ACCOUNT@HOST-cert.pub
 }
 
-// Setup makes ssh use the person's grants. With agent, certificates go into the ssh-agent too. It fetches all hosts, so
-// that ssh knows them by name, also without a grant or a broker.
+// Setup makes ssh use the user's grants. If agent is true, certificates are also added to the ssh-agent. It fetches all
+// hosts, so that ssh knows them by name even without a grant or a broker.
 func Setup(ctx context.Context, env *cli.Env, agent bool) error { return setup(ctx, env, agent, true) }
 
 // SetupForJob is Setup for a job, which starts afresh each time and uses only the hosts that it requests.
@@ -56,6 +56,7 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	if err != nil {
 		return err
 	}
+
 	found, err := c.FindHosts(ctx, api.HostsNamed())
 	if err == nil && allHosts && c.IsLargeFleet() {
 		env.Term.Info("fetching and verifying %d hosts …", found.Enrolled)
@@ -64,6 +65,7 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	if err != nil {
 		env.Term.Warn("cannot fetch the host list, so ssh will get it on your next pim-ssh request: %s", err)
 	}
+
 	keys, err := env.RuntimeDir()
 	if err != nil {
 		return err
@@ -76,6 +78,7 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 		return err
 	}
 	warnIfUnread(ctx, env, included)
+
 	if err := chooseAgent(c, agent); err != nil {
 		return err
 	}
@@ -84,6 +87,7 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 		env.Term.Warn("%s; set SHELL=/bin/sh for ssh, or connect to enrolled hosts with pim-ssh access ssh", err)
 		works = "with a working SHELL, ssh uses your grants"
 	}
+
 	if env.JSON() {
 		return env.Term.JSON(setupJSON{configPath(env), included, keys})
 	}
@@ -97,24 +101,27 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	return nil
 }
 
-// addInclude makes the person's ssh_config include a file. It changes nothing where lines of their own do that, and
-// needs to change nothing where the ssh_config is read-only and includes the file or the former one.
+// addInclude adds an Include line to the user's ssh_config, unless the user has written their own. A read-only
+// ssh_config is not an error if it already includes the file, directly or through formerIncludedPath.
 func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	former, err := formerIncludedPath(env)
 	if err != nil {
 		return err
 	}
+
 	ours := includeArgument(env, included)
 	if exists(former) {
 		if err := cli.WriteFile(former, []byte(writtenBySetup+"Include "+ours+"\n"), 0o600); err != nil {
 			return err
 		}
 	}
+
 	settings, err := checkConfig(ctx, env)
 	if err != nil {
 		return err
 	}
 	isRead := settings.shows(included)
+
 	changed, err := editConfig(env, func(config string) string {
 		if isRead && !includeLines().MatchString(config) {
 			return config
@@ -136,7 +143,7 @@ func (s sshSettings) shows(included string) bool {
 	return slices.Contains(s["identityfile"], filepath.ToSlash(included))
 }
 
-// warnIfUnread asks ssh whether it follows the Include: it passes over a file that it does not find, without a word.
+// warnIfUnread warns if ssh does not follow the Include. ssh silently skips a file that it cannot find.
 func warnIfUnread(ctx context.Context, env *cli.Env, included string) {
 	if settings, err := askSSH(ctx, "-F", configPath(env), probeHost); err == nil && !settings.shows(included) {
 		env.Term.Warn("the ssh in your PATH does not read %s through the Include in %s; connect with pim-ssh access "+
@@ -145,8 +152,8 @@ func warnIfUnread(ctx context.Context, env *cli.Env, included string) {
 	}
 }
 
-// checkConfig returns what the person's ssh_config says for probeHost. It refuses one that ssh cannot read, and warns
-// of one that lets it accept any host key.
+// checkConfig returns the settings for probeHost from the user's ssh_config. It fails if ssh cannot read the file, and
+// warns if the file lets ssh accept any host key.
 func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	if _, err := os.Lstat(configPath(env)); err != nil {
 		return nil, nil
@@ -180,6 +187,7 @@ func RemoveSetup(env *cli.Env) error {
 		os.RemoveAll(included+spareSuffix), os.RemoveAll(included+copySuffix), os.RemoveAll(noAgentPath(env))); err != nil {
 		return err
 	}
+
 	_, err := editConfig(env, func(config string) string {
 		return withInclude(config, "", includeArgument(env, included), includeArgument(env, included+spareSuffix), quotePath(former))
 	})
@@ -189,15 +197,16 @@ func RemoveSetup(env *cli.Env) error {
 		env.Term.Info("removed the Include from %s; to add a certificate to the ssh-agent, run: pim-ssh access cert ID",
 			configPath(env))
 	}
+
 	if env.JSON() {
 		return env.Term.JSON(removedJSON{configPath(env), err == nil})
 	}
 	return nil
 }
 
-// IsSetUp reports whether the person has run pim-ssh setup.
+// IsSetUp reports whether the user has run pim-ssh login --setup.
 func IsSetUp(env *cli.Env) bool {
-	included, _ := includedPath(env) // neither exists without a home
+	included, _ := includedPath(env) // neither file exists without a home directory
 	former, _ := formerIncludedPath(env)
 	return exists(included) || exists(former)
 }
@@ -218,8 +227,8 @@ func formerIncludedPath(env *cli.Env) (string, error) {
 	return filepath.Abs(filepath.Join(dir, "ssh_config"))
 }
 
-// includeArgument names a file by ~ where it can, so that machines with different homes can share an ssh_config. Git's
-// ssh on Windows finds it in no other way.
+// includeArgument quotes a path for an Include line. It uses ~ where possible, so that machines with different home
+// directories can share an ssh_config. Git's ssh on Windows only finds the file in that form.
 func includeArgument(env *cli.Env, path string) string {
 	if below, err := filepath.Rel(env.Getenv("HOME"), path); err == nil && filepath.IsLocal(below) && !env.OtherHome {
 		path = "~/" + below
@@ -227,7 +236,7 @@ func includeArgument(env *cli.Env, path string) string {
 	return quotePath(path)
 }
 
-// includeComment is in users' ssh_config files, where every release finds its lines by it. It must not change.
+// includeComment marks the lines that setup adds to ssh_config. Every release searches for it, so it must not change.
 const includeComment = "# pim-ssh setup: keep this last, so that it sees your own HostName and User."
 
 // includeLines matches what setup added.
@@ -263,8 +272,8 @@ func includedFiles(config string) []string {
 	return nil
 }
 
-// withInclude returns an ssh_config whose last lines include a file ("": none), and no longer the dropped ones. Files
-// that other machines have added to these lines stay: ssh passes over those that it does not find.
+// withInclude returns config with file added to the final Include, unless file is "", and with the dropped files
+// removed. It keeps files that other machines added, since ssh skips any that it cannot find.
 func withInclude(config, file string, dropped ...string) string {
 	files := slices.DeleteFunc(includedFiles(config),
 		func(other string) bool { return other != file && slices.Contains(dropped, other) })
@@ -277,16 +286,18 @@ func withInclude(config, file string, dropped ...string) string {
 	return withLast(config, includeComment+"\nHost *\n\tInclude "+strings.Join(files, " ")+"\n")
 }
 
-// editConfig changes the person's ssh_config, and reports whether it wrote the file.
+// editConfig changes the user's ssh_config, and reports whether it wrote the file.
 func editConfig(env *cli.Env, edit func(config string) string) (changed bool, err error) {
 	if err := env.CheckOwnHome(); err != nil {
 		return false, err
 	}
+
 	path := configPath(env)
 	before, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
+
 	after := edit(string(before))
 	if after == string(before) {
 		return false, nil

@@ -14,8 +14,8 @@ import (
 // shellTimeout is how long checkShell waits. A shell that is slower than that may still work.
 const shellTimeout = 3 * time.Second
 
-// checkShell reports why ssh cannot run Match exec, without which it knows no enrolled host. ssh always runs that through
-// SHELL, which it does not look for in PATH, and nothing in ssh_config can choose another shell.
+// checkShell returns an error if SHELL cannot run Match exec, which ssh needs for every enrolled host. ssh always uses
+// SHELL for that, does not search PATH for it, and has no setting for another shell.
 func checkShell(ctx context.Context, env *cli.Env) error {
 	shell := env.Getenv("SHELL")
 	if shell == "" || env.Windows {
@@ -24,6 +24,7 @@ func checkShell(ctx context.Context, env *cli.Env) error {
 	if _, err := exec.LookPath(shell); err != nil || !filepath.IsAbs(shell) {
 		return fmt.Errorf("SHELL is %s, but ssh requires it to be the absolute path of a shell", shell)
 	}
+
 	soon, cancel := context.WithTimeout(ctx, shellTimeout)
 	defer cancel()
 	probe := exec.CommandContext(soon, shell, "-c", "exit 7")
@@ -35,7 +36,7 @@ func checkShell(ctx context.Context, env *cli.Env) error {
 	return nil
 }
 
-// repairShell gives the programs that this one starts a SHELL that ssh can run.
+// repairShell sets SHELL to /bin/sh for child processes if ssh cannot use the current value.
 func repairShell(ctx context.Context, env *cli.Env) {
 	if checkShell(ctx, env) != nil {
 		os.Setenv("SHELL", "/bin/sh")

@@ -2,5 +2,5 @@
 
 package ssh
 
-// shortPath has nothing to do: only Windows has second names for files.
+// shortPath returns path unchanged. Only Windows has 8.3 short names.
 func shortPath(path string) string { return path }

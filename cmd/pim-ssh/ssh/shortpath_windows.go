@@ -2,7 +2,7 @@ package ssh
 
 import "syscall"
 
-// shortPath returns a path in names of 8.3 characters, such as C:\PROGRA~1. A volume may have none; then the path stays.
+// shortPath returns the 8.3 form of a path, such as C:\PROGRA~1, or the path itself if the volume has no short names.
 func shortPath(path string) string {
 	long, err := syscall.UTF16PtrFromString(path)
 	if err != nil {

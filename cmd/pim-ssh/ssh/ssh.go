@@ -59,6 +59,7 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	if account == "" {
 		preferred = statement.Account(entry.account(ctx, rest))
 	}
+
 	a, err := newAttempt(env, sshProcess{os.Getpid(), append([]string{destination}, rest...)}, true)
 	if err != nil {
 		return err
@@ -75,16 +76,19 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	if err != nil {
 		return err
 	}
+
 	options := a.offer(id)
 	if id.grant == nil {
 		options = a.withoutGrants(ctx)
 	}
 	options = append(options, stayInProfile(env, a.host.Token.Name)...)
-	// Without a grant, only our command learns of new keys. It also overrides a command of the user's own.
+	// Use our KnownHostsCommand instead of a file if there is no grant, because nothing else would then notice new host
+	// keys. It is also needed to override the user's own KnownHostsCommand.
 	knownHosts, err := a.logins.knownHostsOption(ctx, a.host, id.grant == nil || entry.hasKnownHostsCommand)
 	if err != nil {
 		return err
 	}
+
 	if entry.port != "" && entry.port == hostEntryOf(ctx, probeHost, nil).port {
 		entry.port = "" // a Port for all hosts does not replace the enrolled one
 	}
@@ -106,7 +110,7 @@ func (a *attempt) mayLogIn(entry hostEntry, account statement.Account) bool {
 	return err == nil || a.host.Token.Name == "" || a.hasRole(account)
 }
 
-// identityFor tries the certificates that are here, then the brokers. If account is "", the grants decide.
+// identityFor tries the local certificates, then the brokers. If account is "", it is chosen from the grants.
 func (a *attempt) identityFor(ctx context.Context, entry hostEntry, account statement.Account) (identity, error) {
 	id, err := a.offlineIdentity(entry, account)
 	if err != nil {
@@ -118,11 +122,11 @@ func (a *attempt) identityFor(ctx context.Context, entry hostEntry, account stat
 	return id, nil
 }
 
-// offlineIdentity asks no broker, where host, grant and certificate were all verified before. So an open window works
-// with every broker dead.
+// offlineIdentity uses only the saved host, grant and certificate, which were verified earlier. This keeps an active
+// grant working when all brokers are down.
 func (a *attempt) offlineIdentity(entry hostEntry, account statement.Account) (_ identity, err error) {
 	for _, name := range entry.names {
-		known, _ := a.KnownHosts(name) // onlineIdentity fetches what cannot be read
+		known, _ := a.KnownHosts(name) // on error, the caller falls back to onlineIdentity
 		if a.host, err = cli.FindHost(known, name); err == nil {
 			return savedIdentity(a.Connection, a.host, account)
 		}
@@ -130,7 +134,7 @@ func (a *attempt) offlineIdentity(entry hostEntry, account statement.Account) (_
 	return identity{}, err
 }
 
-// onlineIdentity goes by what brokers show now.
+// onlineIdentity fetches the host and the user's grants from the brokers.
 func (a *attempt) onlineIdentity(ctx context.Context, entry hostEntry, account statement.Account) (identity, error) {
 	enrolled, err := a.fetchHosts(ctx, time.Minute, entry.names...)
 	if err != nil {
@@ -147,36 +151,40 @@ func (a *attempt) onlineIdentity(ctx context.Context, entry hostEntry, account s
 
 // hostEntry is what the user's own ssh_config and options say about a destination.
 type hostEntry struct {
-	typed                         string   // without a port
-	names                         []string // by which to find the enrolled host, in order
-	hostName, port, user          string   // the first two are "" unless the user sets them
+	typed                         string   // the host as the user typed it, without a port
+	names                         []string // names to look up among the enrolled hosts, in order
+	hostName, port, user          string   // hostName and port are "" unless the user sets them
 	hasKnownHostsCommand          bool
 	hasProxyJump, hasProxyCommand bool
 }
 
 func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry {
 	entry := hostEntry{typed: hostaddr.WithoutPort(asked), names: []string{asked}}
-	// A name never becomes an option. If the configuration has a mistake, the real ssh reports it.
+	// Strip leading dashes so that ssh cannot take the name for an option. Errors are left for the real ssh run to
+	// report.
 	settings, _ := askSSH(ctx, append([]string{strings.TrimLeft(entry.typed, "-")}, options...)...)
 	entry.hasKnownHostsCommand = settings["knownhostscommand"] != nil
 	entry.hasProxyJump = settings["proxyjump"] != nil
 	entry.hasProxyCommand = settings["proxycommand"] != nil
 	entry.user = settings.first("user")
+
 	address := hostaddr.Canonical("[" + settings.first("hostname") + "]:" + settings.first("port"))
 	entry.hostName, entry.port = hostaddr.Split(address)
 	if strings.EqualFold(entry.hostName, entry.typed) {
 		entry.hostName = ""
 	}
+
 	if address != "" && address != asked {
 		entry.names = append(entry.names, address)
 	}
-	if entry.hostName != "" && entry.port == "" { // as for plain ssh; with a port it may be a tunnel
+	if entry.hostName != "" && entry.port == "" { // try HostName first, as plain ssh does, unless a port suggests a tunnel
 		slices.Reverse(entry.names)
 	}
 	return entry
 }
 
-// account returns the entry's User. It returns "" for the one that ssh uses for any host, so that the grant decides.
+// account returns the User setting for this host. If that is just the default for all hosts, it returns "" so that the
+// grant decides.
 func (e hostEntry) account(ctx context.Context, options []string) string {
 	if e.user == hostEntryOf(ctx, probeHost, options).user {
 		return ""
@@ -184,7 +192,8 @@ func (e hostEntry) account(ctx context.Context, options []string) string {
 	return e.user
 }
 
-// sshArguments tells ssh where the host is, how it learns its key, and what to offer. Of two values ssh takes the first.
+// sshArguments returns the arguments that give ssh the host's address, its keys and the credentials to offer. Order
+// matters, because ssh uses the first value of each option.
 func sshArguments(entry hostEntry, host client.Host, account statement.Account, knownHosts string, offer []string) []string {
 	address, port := cli.HostAddress(host)
 	if entry.hostName != string(host.Token.Name) {
@@ -192,6 +201,7 @@ func sshArguments(entry hostEntry, host client.Host, account statement.Account, 
 	}
 	options := slices.Concat([]string{knownHosts}, strictHostKeys, offer, []string{"UserKnownHostsFile /dev/null",
 		"GlobalKnownHostsFile /dev/null", "HostKeyAlias " + string(host.Token.Name), "HostName " + address})
+
 	var args []string
 	for _, option := range options {
 		args = append(args, "-o", option)
@@ -199,6 +209,7 @@ func sshArguments(entry hostEntry, host client.Host, account statement.Account, 
 	if port != "" && entry.port == "" {
 		args = append(args, "-p", port)
 	}
+
 	name := string(host.Token.Name)
 	if entry.hostName != "" || entry.port != "" {
 		name = entry.typed
@@ -211,7 +222,7 @@ func knownHostsCommand(program string) string {
 	return "KnownHostsCommand " + quotePath(program) + " known-hosts %H --offered %K"
 }
 
-// strictHostKeys make ssh learn no other keys.
+// strictHostKeys are the options that stop ssh from accepting or learning other host keys.
 var strictHostKeys = []string{"StrictHostKeyChecking yes", "UpdateHostKeys no", "VerifyHostKeyDNS no"}
 
 // quotePath writes a path as one word of ssh_config(5).

@@ -11,7 +11,7 @@ import (
 // On Windows two programs read one ssh_config: OpenSSH for Windows, and the ssh of Git for Windows.
 // packaging/doc/dev/platform.md says how each treats paths and commands. This file writes them in the forms that both accept.
 
-// cmdSpecial has the characters that cmd.exe obeys inside a word.
+// cmdSpecial lists the metacharacters of cmd.exe.
 const cmdSpecial = "&|<>^%() "
 
 // windowsCommand returns a program's path as one word without quotes, for cmd.exe and for sh: the only quotes that both

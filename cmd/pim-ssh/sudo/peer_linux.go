@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// checkRoot refuses a socket on which anybody else than root listens.
+// checkRoot returns an error unless the process at the other end of conn runs as root.
 func checkRoot(conn *net.UnixConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {

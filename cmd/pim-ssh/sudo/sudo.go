@@ -44,12 +44,13 @@ func Command(env *cli.Env) *cobra.Command {
 			}
 			return nil
 		},
-		DisableFlagsInUseLine: true, // Use names them
+		DisableFlagsInUseLine: true, // Use already mentions the flags
 		ValidArgsFunction:     completeCommands,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return run(cmd.Context(), env, args, typed)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.SetInterspersed(false)
 	flags.StringVarP(&typed.account, "user", "u", "root", "run the command as this `ACCOUNT`")
@@ -71,6 +72,7 @@ func run(ctx context.Context, env *cli.Env, words []string, options options) err
 	if err != nil {
 		return err
 	}
+
 	command := append([]string{path}, words[1:]...)
 	question := wire.Ask{User: accountName(env), As: options.account, Command: wire.CommandLine(command),
 		Role: options.role, Why: options.reason}
@@ -81,6 +83,7 @@ func run(ctx context.Context, env *cli.Env, words []string, options options) err
 		}
 		question.For = strconv.FormatInt(int64(duration), 10)
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout.Std(), &cli.TimedOut{})
 	defer cancel()
 	if err := awaitPermission(ctx, env, question); err != nil {
@@ -101,6 +104,7 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 	if answer.Seconds == 0 {
 		return hostRefusal(answer.Text)
 	}
+
 	code, role, _ := strings.Cut(answer.Text, " ")
 	life := time.Duration(answer.Seconds) * time.Second
 	env.Term.Warn("the role %s allows this; to request the whole role,\nrun this on your workstation within %s: pim-ssh confirm %s", role,
@@ -110,8 +114,8 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 	return askUntilAllowed(ctx, env, question, time.After(life))
 }
 
-// hostRefusal makes an error of the agent's refusal. Agents of all releases send it as "pim-ssh: WHY; try: HINT"; the
-// parts decide only on which lines it is printed.
+// hostRefusal converts the agent's refusal to an error. Agents of all releases send "pim-ssh: WHY; try: HINT".
+// Splitting it only affects how the error is laid out.
 func hostRefusal(text string) error {
 	why, hint, _ := strings.Cut(strings.TrimPrefix(text, "pim-ssh: "), "; try: ")
 	return cli.Denied(hint, "%s", cmp.Or(why, "the agent on this host refused the command"))
@@ -119,14 +123,16 @@ func hostRefusal(text string) error {
 
 const (
 	askInterval  = time.Second
-	askFailures  = 30 // in a row, after which a waiting command gives up: the agent may just be being upgraded
+	askFailures  = 30 // consecutive failures to tolerate, since the agent may be restarting for an upgrade
 	agentTimeout = 2 * time.Second
 )
 
-// askUntilAllowed asks the agent again every second. It prints once what keeps a grant from starting the command.
+// askUntilAllowed polls the agent every second until it allows the command. It prints the agent's reason for refusing
+// whenever that changes.
 func askUntilAllowed(ctx context.Context, env *cli.Env, question wire.Ask, codeExpired <-chan time.Time) error {
 	again := time.NewTicker(askInterval)
 	defer again.Stop()
+
 	printed := ""
 	failures := 0
 	for {
@@ -138,6 +144,7 @@ func askUntilAllowed(ctx context.Context, env *cli.Env, question wire.Ask, codeE
 			continue
 		case <-again.C:
 		}
+
 		answer, err := askHost(env, question)
 		switch {
 		case err == nil && answer.Allow:
@@ -155,7 +162,7 @@ func askUntilAllowed(ctx context.Context, env *cli.Env, question wire.Ask, codeE
 	}
 }
 
-// askHost asks the agent of this host once. Only an agent that runs as root counts.
+// askHost sends one question to this host's agent. It fails unless the agent runs as root.
 func askHost(env *cli.Env, question wire.Ask) (wire.Answer, error) {
 	answer, err := exchange(env, question)
 	if err != nil {
@@ -179,8 +186,8 @@ func exchange(env *cli.Env, question wire.Ask) (wire.Answer, error) {
 	return wire.ReadAnswer(conn)
 }
 
-// accountName returns the name of the account that runs this. A name that only a directory server knows is in the
-// environment. The agent compares it with what the kernel says.
+// accountName returns the current account's name. It falls back to the environment for accounts that only a directory
+// server knows. That is safe, because the agent checks the name against the caller's UID.
 func accountName(env *cli.Env) string {
 	if u, err := user.LookupId(strconv.Itoa(env.UID)); err == nil {
 		return u.Username
@@ -198,7 +205,7 @@ func completeCommands(_ *cobra.Command, args []string, typed string) ([]cobra.Co
 	}
 	var found []cobra.Completion
 	for _, dir := range filepath.SplitList(securePath) {
-		entries, _ := os.ReadDir(dir) // a directory that is not there has none
+		entries, _ := os.ReadDir(dir) // skip missing directories
 		for _, entry := range entries {
 			if strings.HasPrefix(entry.Name(), typed) {
 				found = append(found, entry.Name())
@@ -209,8 +216,8 @@ func completeCommands(_ *cobra.Command, args []string, typed string) ([]cobra.Co
 	return slices.Compact(found), cobra.ShellCompDirectiveNoFileComp
 }
 
-// findCommand returns the path of the file that sudo would run, without links to directories: rules name /usr/bin, to
-// which /bin is a link.
+// findCommand returns the path of the file that sudo would run. It resolves symlinks in the directory part, because
+// sudo rules name /usr/bin and /bin links to it.
 func findCommand(env *cli.Env, name string) (string, error) {
 	candidates := []string{name}
 	if !strings.Contains(name, "/") {
@@ -221,6 +228,7 @@ func findCommand(env *cli.Env, name string) (string, error) {
 			}
 		}
 	}
+
 	for _, candidate := range candidates {
 		info, err := os.Stat(candidate)
 		if err != nil || info.IsDir() || info.Mode()&0o111 == 0 {

@@ -14,7 +14,7 @@ import (
 	xterm "golang.org/x/term"
 )
 
-// ErrNoInput means that a question had to be asked and nobody can be: --no-input, or no terminal.
+// ErrNoInput means that a prompt was needed, but there is no terminal or --no-input is set.
 var ErrNoInput = errors.New("cannot prompt for input without a terminal")
 
 // ErrNoChoice means that the user picked nothing from a list.
@@ -54,6 +54,7 @@ func (t *Terminal) Choose(ctx context.Context, question string, choices []string
 	for i, choice := range choices {
 		fmt.Fprintf(&list, "%3d  %s\n", i+1, Brief(choice, cmp.Or(t.opt.MessageColumns, unknownColumns)-5))
 	}
+
 	for {
 		answer, err := t.ask(ctx, fmt.Sprintf("%s%s [1-%d] ", &list, escapeMessage(question), len(choices)), readLine)
 		answer = strings.TrimSpace(answer)
@@ -86,6 +87,7 @@ func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (
 	if t.opt.NoInput {
 		return "", ErrNoInput
 	}
+
 	t.clearProgress()
 	tty, err := os.OpenFile(ttyInput, os.O_RDWR, 0)
 	if err != nil {
@@ -95,20 +97,23 @@ func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (
 	if state, err := xterm.GetState(int(tty.Fd())); err == nil {
 		defer xterm.Restore(int(tty.Fd()), state)
 	}
-	question := strings.LastIndex(prompt, "\n") + 1 // a card or a list above it has its own layout
+
+	question := strings.LastIndex(prompt, "\n") + 1 // wrap only the last line; a card or list above it is already laid out
 	if err := writeTTY(prompt[:question] + Wrap(prompt[question:], t.opt.WrapMessages, continuation)); err != nil {
 		return "", err
 	}
+
 	type answered struct {
 		text string
 		err  error
 	}
-	// its reader ends with the process at the latest: a terminal read cannot be stopped
+	// A terminal read cannot be cancelled, so this goroutine may run until the process exits.
 	answers := make(chan answered, 1)
 	go func() {
 		text, err := read(tty)
 		answers <- answered{text, err}
 	}()
+
 	select {
 	case a := <-answers:
 		return a.text, a.err
@@ -133,7 +138,7 @@ func readHidden(tty *os.File) (string, error) {
 }
 
 func writeTTY(text string) error {
-	tty, err := os.OpenFile(ttyOutput, os.O_RDWR, 0) // Go knows a Windows console only if it may read it
+	tty, err := os.OpenFile(ttyOutput, os.O_RDWR, 0) // Go only detects a Windows console that is open for reading too
 	if err != nil {
 		return fmt.Errorf("%w (%s)", ErrNoInput, err)
 	}
@@ -145,7 +150,7 @@ func writeTTY(text string) error {
 // IsTerminal reports whether a file is a terminal.
 func IsTerminal(file *os.File) bool { return xterm.IsTerminal(int(file.Fd())) }
 
-// Columns returns the width of the terminal that a file is, or 0 if it is not one. COLUMNS overrides the width.
+// Columns returns the terminal width of file, or 0 if it is not a terminal. COLUMNS overrides the width.
 func Columns(file *os.File, getenv func(string) string) int {
 	if !IsTerminal(file) {
 		return 0

@@ -6,44 +6,44 @@ import (
 )
 
 const (
-	cardColumns    = 72 // the widest text beside a label, in a pipe
-	minCardColumns = 24 // the same on a narrow terminal
+	cardColumns    = 72 // the width of the text next to a label, in piped output
+	minCardColumns = 24 // the minimum width of that text on a narrow terminal
 	cardMargin     = 16 // the label, its padding and the bar before quoted text
 )
 
-// Weight is how much a field matters to a user who decides. Pipes and --verbose show all fields.
+// Weight is how important a field is for a user's decision. Piped output and --verbose show all fields.
 type Weight int
 
 // The weights. A prompt ends with the heaviest fields, so that they cannot scroll away.
 const (
-	Detail     Weight = -2 // a terminal leaves it out
-	Background Weight = -1 // a prompt leaves it out
+	Detail     Weight = -2 // hidden on a terminal
+	Background Weight = -1 // hidden in prompts
 	Notable    Weight = 1
 	Decisive   Weight = 2
 )
 
-// Field is one labelled part of a card. Quoted text came from a person: it stands behind a bar on every line, so
-// that no line of it looks like one of pim-ssh itself.
+// Field is one labelled part of a card. Set Quoted for text that a user wrote. Each of its lines is then prefixed with
+// a bar, so that it cannot pass for output of pim-ssh.
 type Field struct {
 	Label  string
 	Lines  []string
 	Quoted bool
-	Tone   Tone // of the lines, on a terminal
+	Tone   Tone // the colour of the lines on a terminal
 	Weight Weight
 	Join   string // if set, a terminal puts this between the lines instead of a line break
 
-	Verbatim bool // a time in it is part of a command or a name, and is not made local
+	Verbatim bool // do not convert times to local time, because they are part of a command or name
 
 	// Web pages use these.
-	InSummary  bool // the page of a request shows it in its own way
-	Minor      bool // it is folded away
+	InSummary  bool // the request page already shows this in its summary
+	Minor      bool // collapsed by default
 	Unverified bool // only the brokers report it
 }
 
 // NewField returns a field that has only a label and lines.
 func NewField(label string, lines ...string) Field { return Field{Label: label, Lines: lines} }
 
-// Card is a thing shown in full: a title and fields. Fields without lines are left out.
+// Card is the detailed view of one item, with a title and fields. Fields without lines are left out.
 type Card struct {
 	Title  string
 	Fields []Field
@@ -60,10 +60,10 @@ func (t *Terminal) Card(c Card) {
 	t.print(t.out, t.local(c).text(t.opt.Columns, t.opt.ColourResults))
 }
 
-// StderrCard writes a card to stderr, also with --quiet: the user decides about it.
+// StderrCard writes a card to stderr, even with --quiet, because the user needs it for a decision.
 func (t *Terminal) StderrCard(c Card) { t.print(t.messages, t.promptText(c)) }
 
-// promptText lays out a card about which the user decides.
+// promptText lays out a card for a prompt, with the most important fields last.
 func (t *Terminal) promptText(c Card) string {
 	if t.Short() {
 		c = c.above(Background)
@@ -99,6 +99,7 @@ func (c Card) text(columns int, colour bool) string {
 	if columns > 0 {
 		beside = max(columns-cardMargin, minCardColumns)
 	}
+
 	var b strings.Builder
 	if c.Title != "" {
 		b.WriteString(Escape(c.Title) + "\n")

@@ -2,7 +2,7 @@ package term
 
 import "github.com/jedib0t/go-pretty/v6/text"
 
-// Tone is what a colour means. The text must say the same without it.
+// Tone selects a colour by its meaning. The text must also be clear without colour.
 type Tone int
 
 // The tones. The zero value has no colour.

@@ -17,7 +17,7 @@ const marksInARow = 2
 // have been escaped. Escape never fails and never returns anything it would change again into something unsafe.
 func Escape(text string) string {
 	var b strings.Builder
-	marks := marksInARow // a mark with no letter before it would sit on what precedes the text
+	marks := marksInARow // escape a leading combining mark, which would attach to the preceding output
 	for len(text) > 0 {
 		r, size := utf8.DecodeRuneInString(text)
 		switch {
@@ -85,8 +85,7 @@ func Brief(text string, columns int) string {
 	return safe[:cut] + "…"
 }
 
-// Block is Escape broken into lines of at most columns terminal columns. Nothing is left out: whoever decides sees
-// all of the text.
+// Block escapes text and wraps it to the given width. It never truncates, so that an approver sees all of the text.
 func Block(text string, columns int) []string {
 	safe := Escape(text)
 	var lines []string
@@ -103,7 +102,7 @@ func Block(text string, columns int) []string {
 	return lines
 }
 
-// fit returns how many bytes of escaped text fill at most columns, at least one rune.
+// fit returns the length in bytes of the longest prefix of safe that fits in columns. It includes at least one rune.
 func fit(safe string, columns int) int {
 	used := 0
 	for i, r := range safe {
@@ -115,7 +114,7 @@ func fit(safe string, columns int) int {
 	return len(safe)
 }
 
-// width counts terminal columns, never too few: runes from U+1100 on count two, though some take one.
+// width returns an upper bound on the display width. Runes from U+1100 on count as two columns, though some take one.
 func width(safe string) int {
 	n := 0
 	for _, r := range safe {
@@ -134,8 +133,8 @@ func runeWidth(r rune) int {
 	return 1
 }
 
-// escapeJSON escapes what Escape would inside an encoded JSON text: outside ASCII it can only stand in strings, and
-// \uXXXX means the same there, so the value is unchanged and the bytes are safe on a terminal.
+// escapeJSON replaces invisible runes in encoded JSON with \uXXXX, so that it is safe to print. Such runes can only
+// occur inside strings, so the decoded value does not change.
 func escapeJSON(encoded []byte) []byte {
 	var b strings.Builder
 	for _, r := range string(encoded) {

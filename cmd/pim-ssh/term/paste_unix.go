@@ -23,6 +23,7 @@ func (t *Terminal) PastedLines() (lines <-chan string, stop func()) {
 	if t.opt.NoInput {
 		return nil, func() {}
 	}
+
 	tty, err := unix.Open(ttyInput, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, func() {}
@@ -32,9 +33,10 @@ func (t *Terminal) PastedLines() (lines <-chan string, stop func()) {
 		unix.Close(tty)
 		return nil, func() {}
 	}
+
 	unbuffered := *before
-	unbuffered.Lflag &^= unix.ICANON | unix.ECHOCTL        // which would show the line break as ^J
-	_ = unix.IoctlSetTermios(tty, setTermios, &unbuffered) // short lines work without it
+	unbuffered.Lflag &^= unix.ICANON | unix.ECHOCTL        // ECHOCTL would show the line break as ^J
+	_ = unix.IoctlSetTermios(tty, setTermios, &unbuffered) // on error, short lines still work
 
 	pasted := make(chan string)
 	ctx, cancel := context.WithCancel(context.Background())

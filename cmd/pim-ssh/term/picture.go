@@ -4,11 +4,11 @@ import (
 	"strings"
 )
 
-// quiet is how many modules of light a picture needs around it, so that cameras find it.
+// quiet is the width, in modules, of the light border that scanners need around a QR code.
 const quiet = 4
 
-// Picture draws a square of dark and light modules on /dev/tty, and the lines below it: for what a camera reads from
-// the screen and no file should hold. Without modules it writes only the lines. It is ErrNoInput when nobody looks.
+// Picture draws a QR code with some lines of text below it, or only the text if dark is empty. It writes to /dev/tty so
+// that the secret cannot end up in a file. It returns ErrNoInput if prompts are not possible.
 func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	if t.opt.NoInput {
 		return ErrNoInput
@@ -23,8 +23,8 @@ func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	return writeTTY(b.String())
 }
 
-// paintRow draws two rows of modules in one line: light is white where colours are shown, and a block where they are
-// not.
+// paintRow draws two rows of modules as one line, with block characters for the light ones. If colour is enabled, it
+// forces white on black.
 func (t *Terminal) paintRow(dark [][]bool, row int) string {
 	var b strings.Builder
 	for column := -quiet; column < len(dark)+quiet; column++ {
@@ -41,6 +41,7 @@ func (t *Terminal) paintRow(dark [][]bool, row int) string {
 			b.WriteByte(' ')
 		}
 	}
+
 	if !t.opt.Colour {
 		return b.String()
 	}

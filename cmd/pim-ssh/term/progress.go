@@ -28,6 +28,7 @@ func (t *Terminal) Progress(task string, total uint64) *Progress {
 	if steps <= 0 {
 		steps = -1
 	}
+
 	p := &Progress{terminal: t, bar: progressbar.NewOptions64(steps,
 		progressbar.OptionSetWriter(t.messages),
 		progressbar.OptionSetDescription(Escape(task)),
@@ -58,7 +59,7 @@ func (p *Progress) Done() {
 
 func (p *Progress) clear() {
 	if p != nil {
-		_ = p.bar.Clear() // stderr is gone, so there is nothing to clear
+		_ = p.bar.Clear() // fails only if stderr is gone
 	}
 }
 

@@ -86,6 +86,7 @@ func (tab Table) forPipe() string {
 		}
 		lines = append(lines, line)
 	}
+
 	var b strings.Builder
 	for _, line := range lines {
 		last := len(line) - 1
@@ -114,6 +115,7 @@ func (t *Terminal) fitted(tab Table) string {
 	}
 	rows := slices.Concat([][]Cell{header}, tab.Rows)
 	widths := t.columnWidths(tab, rows)
+
 	w := table.NewWriter()
 	w.SetStyle(table.Style{Box: table.BoxStyle{MiddleVertical: columnGap}, Options: table.Options{SeparateColumns: true}})
 	w.SuppressTrailingSpaces()
@@ -148,11 +150,13 @@ func (t *Terminal) columnWidths(tab Table, rows [][]Cell) []int {
 			widths[i] = max(widths[i], min(width(Escape(t.textOf(cell))), t.opt.Columns), 1)
 		}
 	}
+
 	for _, optional := range tab.Optional {
 		if at := slices.Index(tab.Header, optional); at > 0 && totalWidth(widths) > t.opt.Columns {
 			widths[at] = 0
 		}
 	}
+
 	for len(widths) > 1 && totalWidth(widths) > t.opt.Columns {
 		rest := widths[1:]
 		widest := slices.Index(rest, slices.Max(rest))

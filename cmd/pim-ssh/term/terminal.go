@@ -14,11 +14,11 @@ import (
 // Options say how a Terminal prints and asks.
 type Options struct {
 	Quiet   bool // no Info: only results, warnings and questions
-	Verbose bool // a terminal gets the details too
+	Verbose bool // show details on a terminal too
 	NoInput bool // never ask: every question is ErrNoInput
 	Colour  bool // messages and questions may have colour
 
-	Columns        int  // the width of stdout if it is a terminal; 0 for a pipe, whose layout is released and never changes
+	Columns        int  // the width of stdout, or 0 for a pipe, which gets a fixed layout for scripts
 	MessageColumns int  // the same for stderr
 	ColourResults  bool // results may have colour
 	ShowProgress   bool // stderr is a terminal that can redraw a line
@@ -26,8 +26,8 @@ type Options struct {
 	WrapResults, WrapMessages int // the Width of stdout and of stderr, at which prose wraps
 }
 
-// Terminal prints what one command has to say, and asks. Every argument of its printing methods is escaped; only the
-// formats, which are constants of this program, may carry line breaks.
+// Terminal prints a command's output and prompts for input. Its printing methods escape every argument. Only the format
+// strings, which are constants, may contain line breaks.
 type Terminal struct {
 	// Rewrite is applied to what Info and Warn print. Results stay exactly as they are.
 	Rewrite func(string) string
@@ -44,13 +44,13 @@ func New(out, messages io.Writer, opt Options) *Terminal {
 	return &Terminal{Rewrite: strings.Clone, LocalTimes: strings.Clone, out: out, messages: messages, opt: opt}
 }
 
-// Strong is text to be seen first; Bad is text that means no.
+// Strong and Bad highlight an argument of Result, Info or Warn. Strong is bold, and Bad is red, for failures.
 type (
 	Strong string
 	Bad    string
 )
 
-// Result writes to stdout what was asked for. The format "%s" prints a value, which is never wrapped.
+// Result writes a command's result to stdout. With the format "%s" the line is never wrapped.
 func (t *Terminal) Result(format string, args ...any) {
 	line := t.line(t.opt.ColourResults, format, args)
 	if format != "%s" {
@@ -89,7 +89,7 @@ func (t *Terminal) Detail(format string, args ...any) {
 	}
 }
 
-// Warn writes to stderr what nobody may silence.
+// Warn writes a message to stderr, even with --quiet.
 func (t *Terminal) Warn(format string, args ...any) {
 	t.print(t.messages, wrapMessage(format, t.Rewrite(t.line(t.opt.Colour, format, args)), t.opt.WrapMessages))
 }
@@ -152,7 +152,7 @@ func JSONLines[T any](t *Terminal, items []T) error {
 // maxWarned is how many lines WarnSome prints before it counts the rest.
 const maxWarned = 10
 
-// WarnSome prints the first of some lines, indented. For the rest it names the command that shows all.
+// WarnSome prints up to maxWarned lines, indented. If there are more, it suggests the command given in all.
 func (t *Terminal) WarnSome(lines []string, all string) {
 	for _, line := range lines[:min(len(lines), maxWarned)] {
 		t.Warn("  %s", line)
@@ -176,7 +176,7 @@ func (t *Terminal) print(w io.Writer, safe string) {
 	io.WriteString(w, safe)
 }
 
-// clean escapes whatever text arg prints as; numbers and booleans pass.
+// clean returns arg as escaped text. Numbers and booleans are returned unchanged.
 func (t *Terminal) clean(arg any, colour bool) any {
 	switch arg := arg.(type) {
 	case Strong:
@@ -192,6 +192,7 @@ func (t *Terminal) clean(arg any, colour bool) any {
 	case fmt.Stringer:
 		return escapeMessage(arg.String())
 	}
+
 	switch v := reflect.ValueOf(arg); v.Kind() {
 	case reflect.Bool, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float32, reflect.Float64:

@@ -2,5 +2,5 @@
 
 package term
 
-// The person's terminal, wherever standard input and output go.
+// The user's terminal, even if stdin and stdout are redirected.
 const ttyInput, ttyOutput = "/dev/tty", "/dev/tty"

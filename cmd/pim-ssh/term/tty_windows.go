@@ -1,4 +1,4 @@
 package term
 
-// The person's console, wherever standard input and output go.
+// The user's console, even if stdin and stdout are redirected.
 const ttyInput, ttyOutput = "CONIN$", "CONOUT$"

@@ -8,7 +8,7 @@ import "golang.org/x/sys/unix"
 func DropTypeahead() {
 	tty, err := unix.Open(ttyInput, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return // the question fails too
+		return // the prompt will fail with the same error
 	}
 	defer unix.Close(tty)
 	for line := make([]byte, 4096); ; {

@@ -10,14 +10,16 @@ import (
 )
 
 const (
-	// continuation indents the later lines of a message. It is deeper than a hint, so that no quoted text can pass for one.
+	// continuation indents the wrapped lines of a message. It is deeper than a hint's indent, so that wrapped text from
+	// another user cannot look like a hint.
 	continuation = "    "
 	// glue marks a space that must not become a line break. Escaped text never contains it.
 	glue = "\x00"
 )
 
-// copyable matches what users copy. A command that a sentence introduces continues to the end of its clause; the first
-// group is that introduction. Elsewhere it matches only a command's name, or a public key.
+// copyable matches text that users may copy, and that should stay on one line. After a lead-in such as "run " (the
+// first group), it matches a command up to the end of the clause. Elsewhere it matches only a command's name, or the
+// start of a public key.
 var copyable = text.LazyRegexp(`(^ *|: |\brun |\bthen )([A-Z_]+=\S+ )*` +
 	`(pim-\w+|ssh|ssh-\w+|sudo|systemctl|journalctl|chmod|chown|eval|export|gpasswd|grep|mkdir|mount|mv|rm|sed|visudo) ` +
 	`("[^"]*"|'[^']*'|; (pim-|systemctl)|[,;.]\S|[^,;.])*` +
@@ -32,6 +34,7 @@ func Wrap(safe string, columns int, indent string) string {
 	if columns == 0 {
 		return safe
 	}
+
 	wrapLine := func(line string, columns int) (rows []string) {
 		sentence := strings.TrimLeft(line, " ")
 		row := strings.TrimSuffix(line, sentence)
@@ -46,6 +49,7 @@ func Wrap(safe string, columns int, indent string) string {
 		}
 		return append(rows, row)
 	}
+
 	var rows []string
 	for line := range strings.SplitSeq(safe, "\n") {
 		rows = append(rows, wrapSudo(line, columns, wrapLine)...)
@@ -65,7 +69,7 @@ func wrapMessage(format, line string, columns int) string {
 	return Wrap(line, columns, continuation)
 }
 
-// glueCommands makes one word of each command that starts the line or fits the width.
+// glueCommands replaces the spaces with glue in each command that starts the line or fits the width.
 func glueCommands(line string, columns int) string {
 	for _, match := range copyable().FindAllStringSubmatchIndex(line, -1) {
 		start := max(match[0], match[3])

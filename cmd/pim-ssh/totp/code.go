@@ -11,7 +11,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// ForRequest returns the code for a request: the one that was typed, or one that it asks for where the role wants it.
+// ForRequest returns the TOTP code for a request, or "" if the role needs none. It prompts if typed is empty.
 func ForRequest(ctx context.Context, c *cli.Connection, typed string, r statement.Request) (string, error) {
 	return askCode(ctx, c, typed, r.Role, c.Policy().RequestFactor(r) == policy.TOTP)
 }
@@ -33,11 +33,13 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 	if err := checkEnrolled(ctx, c, role); err != nil {
 		return "", err
 	}
-	fresh := c.Policy().Roles[role].Factors.Fresh // for so long an earlier code is enough
+
+	fresh := c.Policy().Roles[role].Factors.Fresh // how long after one code no new code is needed
 	prompt := string(role) + " requires a TOTP code from your authenticator app, or a recovery code"
 	if fresh > 0 {
 		prompt += " (or press Enter if you entered one in the last " + cli.Duration(fresh) + ")"
 	}
+
 	answer, err := c.Term.Ask(ctx, prompt)
 	if errors.Is(err, term.ErrNoInput) && fresh > 0 {
 		return "", nil // brokers know whether the last code is still enough
@@ -47,6 +49,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 			"app: %v",
 			role, err)
 	}
+
 	answer = plainCode(answer)
 	if err == nil && answer == "" && fresh == 0 {
 		return "", cli.Usage("the same command with --totp CODE", "%s requires a TOTP code from your authenticator app", role)
@@ -54,7 +57,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 	return answer, err
 }
 
-// checkEnrolled says early why the brokers would take no code of the person's.
+// checkEnrolled fails if the brokers would reject any code from this user, so that the user is not prompted in vain.
 func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleName) error {
 	if err := c.CheckListedKey("the TOTP code for " + string(role)); err != nil {
 		return err
@@ -75,5 +78,5 @@ func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleNa
 	return nil
 }
 
-// plainCode removes the blanks that apps and people put into a code.
+// plainCode normalises a typed code: lower case, without spaces.
 func plainCode(typed string) string { return strings.ToLower(strings.ReplaceAll(typed, " ", "")) }

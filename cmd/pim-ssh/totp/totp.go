@@ -66,6 +66,7 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 	if err := c.CheckListedKey("enrolling an authenticator app"); err != nil {
 		return err
 	}
+
 	var brokers []statement.Key
 	doc := c.Policy()
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
@@ -75,6 +76,7 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 	if err != nil {
 		return err
 	}
+
 	seed, err := totp.Generate(c.Random, c.Person())
 	if err != nil {
 		return err
@@ -83,6 +85,7 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 	if err != nil {
 		return err
 	}
+
 	if err := showSeed(c, seed); err != nil {
 		return err
 	}
@@ -90,6 +93,7 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 	if err != nil {
 		return err
 	}
+
 	head, err := c.Head(statement.KindFactor, client.FilingLife)
 	if err != nil {
 		return err
@@ -98,10 +102,12 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 		Code: old}); err != nil {
 		return err
 	}
+
 	c.Term.Info("enrolled. Store these recovery codes somewhere other than your phone. Each works once, and they " +
 		"will not be shown again")
 	if err := printRecoveryCodes(c, seed); err != nil {
-		return errors.Join(err, c.Term.Picture(nil, seed.Recovery...)) // they exist nowhere else
+		// Fall back to /dev/tty, since this is the only copy of the codes.
+		return errors.Join(err, c.Term.Picture(nil, seed.Recovery...))
 	}
 	return nil
 }
@@ -122,12 +128,14 @@ func showSeed(c *cli.Connection, seed totp.Seed) error {
 	if err != nil {
 		return err
 	}
-	// Apps assume these values. Without them, the picture fits a screen of 24 rows.
+
+	// Omit the parameters that apps assume anyway, so that the QR code fits in 24 rows.
 	short := strings.NewReplacer("algorithm=SHA1&", "", "digits=6&", "", "period=30&", "", "issuer=pim-ssh&", "").Replace(uri)
 	dark, err := cli.QRCode(short, qr.L)
 	if err != nil {
 		return err
 	}
+
 	if err = c.Term.Picture(nil, uri); err == nil {
 		err = c.Term.Picture(dark, "scan it in your app, or enter this secret: "+seed.Text())
 	}
@@ -142,7 +150,7 @@ func showSeed(c *cli.Connection, seed totp.Seed) error {
 // wrong.
 const attempts = 3
 
-// askFirstCode asks for the first code that the app makes, and checks it before it is filed.
+// askFirstCode prompts for a code from the newly set up app, and checks it locally before enrolment.
 func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (string, error) {
 	for range attempts {
 		answer, err := c.Term.Ask(ctx, "enter the code that your app shows now")
@@ -211,6 +219,7 @@ func reset(ctx context.Context, c *cli.Connection, of statement.Person, why stri
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
 	}
+
 	head, err := c.Head(statement.KindFactor, client.FilingLife)
 	if err != nil {
 		return err
@@ -219,6 +228,7 @@ func reset(ctx context.Context, c *cli.Connection, of statement.Person, why stri
 	if err != nil {
 		return err
 	}
+
 	if c.JSON() {
 		return c.Term.JSON(filedJSON{Index: answer.Index})
 	}
@@ -226,12 +236,12 @@ func reset(ctx context.Context, c *cli.Connection, of statement.Person, why stri
 	return nil
 }
 
-// filedJSON is what commands print with -o json that file a statement and make nothing that has an id.
+// filedJSON is the JSON output of a command whose only result is the index of an audit log event.
 type filedJSON struct {
 	Index uint64 `json:"index"`
 }
 
-// askOldCode returns a code of the secret that the new one replaces, when there is one.
+// askOldCode returns a code from the user's current TOTP secret if they are already enrolled, prompting if needed.
 func askOldCode(ctx context.Context, c *cli.Connection, typed string) (string, error) {
 	factor, err := readFactor(ctx, c)
 	if err == nil && noBrokerReads(c, factor) {
@@ -248,21 +258,21 @@ func askOldCode(ctx context.Context, c *cli.Connection, typed string) (string, e
 	return plainCode(answer), err
 }
 
-// StatusJSON is what `totp status -o json` prints. Only brokers know it.
+// StatusJSON is what `totp status -o json` prints. It comes from the brokers and is unverified.
 type StatusJSON struct {
 	Person      statement.Person `json:"person"`
 	Enrolled    bool             `json:"enrolled"`
 	LockedUntil statement.Time   `json:"locked_until,omitzero"`
-	// the brokers that cannot check the person's codes
+	// UnreadableBy lists the brokers that cannot decrypt the user's TOTP secret.
 	UnreadableBy []statement.BrokerName `json:"unreadable_by,omitempty"`
 }
 
-// StatusOf returns what brokers say of a person's codes.
+// StatusOf extracts a user's TOTP status from the brokers' whoami response.
 func StatusOf(person statement.Person, known api.Whoami) *StatusJSON {
 	return &StatusJSON{person, known.Factor.Enrolled, known.Factor.LockedUntil, known.SeedUnreadableBy}
 }
 
-// readFactor returns whether the person has enrolled codes, as brokers say.
+// readFactor fetches the user's TOTP status from the brokers.
 func readFactor(ctx context.Context, c *cli.Connection) (*StatusJSON, error) {
 	known, err := cli.Read(ctx, c, (*api.Client).Whoami)
 	return StatusOf(c.Person(), known), err
@@ -286,12 +296,12 @@ func showStatus(ctx context.Context, c *cli.Connection, _ []string) error {
 	return nil
 }
 
-// noBrokerReads reports whether the person's seed is sealed to none of the policy's brokers.
+// noBrokerReads reports whether none of the policy's brokers can decrypt the user's TOTP secret.
 func noBrokerReads(c *cli.Connection, factor *StatusJSON) bool {
 	return len(factor.UnreadableBy) >= len(c.Policy().Brokers)
 }
 
-// unreadableHint says what to do about a seed that is not sealed to every broker.
+// unreadableHint says what to do if some brokers cannot decrypt the user's TOTP secret.
 func unreadableHint(c *cli.Connection, factor *StatusJSON) string {
 	reset := "pim-ssh account totp reset " + string(c.Person()) + " --why TEXT; then enrol again: pim-ssh account totp enrol"
 	if noBrokerReads(c, factor) {

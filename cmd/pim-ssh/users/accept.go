@@ -19,9 +19,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-// AcceptOptions are the flags of pim-ssh login that apply to a line.
+// AcceptOptions are the flags of pim-ssh login that apply to a join code.
 type AcceptOptions struct {
-	Key         string // as keys.Finder names it
+	Key         string // a key name that keys.Finder understands
 	SecurityKey bool
 	Yes         bool
 	Timeout     statement.Seconds // 0: defaultWait
@@ -31,7 +31,7 @@ const defaultWait statement.Seconds = 60 * 60
 
 // answer is the user's side of an invitation. The exported fields are saved before the key is sent, and hold no secret.
 type answer struct {
-	Line    statement.Hash   `json:"line"` // tells one line from another
+	Line    statement.Hash   `json:"line"` // identifies the join code without revealing it
 	User    statement.Person `json:"user"`
 	From    statement.Person `json:"from"`
 	Key     statement.Key    `json:"key"`
@@ -43,8 +43,8 @@ type answer struct {
 	mailbox *api.Client
 }
 
-// Accept is pim-ssh login CODE. It sends the user's key to the steward who printed the line, waits until the policy lists
-// it, and sets up this computer.
+// Accept is pim-ssh login CODE. It sends the user's key to the steward who created the join code, waits until the
+// policy lists the key, and sets up this computer.
 func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions) error {
 	file, err := savedFileAt(env, "invitation.json")
 	if err != nil {
@@ -54,13 +54,15 @@ func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions
 	if err := file.read(&a); err != nil {
 		return err
 	}
+
 	id := statement.Hash(line.Derive("the saved answer"))
 	isNew := a.Line != id
-	if isNew { // a line that was answered in time may wait longer for the stewards
+	if isNew { // a user who replied in time may keep waiting after the join code expires
 		if err := line.Check(invite.User, env.Clock()); err != nil {
 			return err
 		}
 	}
+
 	a.Line = id
 	a.env = env
 	a.line = line
@@ -69,6 +71,7 @@ func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions
 	}
 	defer a.mailbox.Close()
 	defer a.c.Close()
+
 	if isNew {
 		if err := a.chooseKey(ctx, o); err != nil {
 			return err
@@ -80,13 +83,14 @@ func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions
 	if err := a.c.Pin(); err != nil {
 		return err
 	}
+
 	if err := a.sendAndWait(ctx, cmp.Or(o.Timeout, defaultWait)); err != nil {
 		return err
 	}
 	return a.setUp(ctx)
 }
 
-// join fetches the policy that the line pins.
+// join fetches the policy, verifies it against the hash in the join code, and creates the clients.
 func (a *answer) join(ctx context.Context) error {
 	chain, err := api.FetchHistory(ctx, a.line, func(n uint64) { a.env.Term.Info("verified %d policy revisions so far", n) })
 	if err != nil {
@@ -96,6 +100,7 @@ func (a *answer) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	config, err := a.env.ClientConfig(cli.Settings{})
 	if err != nil {
 		return err
@@ -107,7 +112,8 @@ func (a *answer) join(ctx context.Context) error {
 	return err
 }
 
-// read returns the letter and whether our key is the reply. It refuses a line that was cancelled, or used with another key.
+// read returns the steward's letter, and whether the key own was already sent as the reply. It fails if the join code
+// was cancelled, or used with another key.
 func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent bool, err error) {
 	mail, err := a.mailbox.ReadMailbox(ctx, a.line)
 	if err != nil {
@@ -116,6 +122,7 @@ func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent 
 	if l, err = parseLetter(mail.Letter); err != nil {
 		return l, false, err
 	}
+
 	switch {
 	case l.Cancelled:
 		err = cli.Denied("ask "+string(l.From)+" for a new join code", "%s has cancelled this join code", l.From)
@@ -126,18 +133,19 @@ func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent 
 	return l, mail.Reply != nil, err
 }
 
-// chooseKey reads the letter, and finds or creates a key that meets it.
+// chooseKey finds or creates a key that meets the requirements in the steward's letter.
 func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 	l, _, err := a.read(ctx, "")
 	if err != nil {
 		return err
 	}
-	if settings, _ := a.env.ReadSettings(); settings.Person != l.User { // there are none at first
+	if settings, _ := a.env.ReadSettings(); settings.Person != l.User { // a new user has no settings yet
 		if _, isListed := a.c.Policy().People[settings.Person]; isListed {
 			return cli.Invalid("run this command as "+string(l.User)+", on their computer or in their account",
 				"the join code is for %s, but this account is logged in as %s", l.User, settings.Person)
 		}
 	}
+
 	if o.SecurityKey {
 		l.Factor = policy.SecurityKey
 	}
@@ -157,11 +165,12 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 	return err
 }
 
-// sendAndWait makes sure that the mailbox has the key, until the policy lists it.
+// sendAndWait sends the key, again if necessary, and waits until the policy lists it.
 func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) error {
 	late := &cli.TimedOut{For: string(a.From) + " to add your key", Hint: "repeat this command to keep waiting"}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(timeout)*time.Second, late)
 	defer cancel()
+
 	told := false
 	toldOfDelay := false
 	return poll(ctx, a.env, func() (bool, error) {
@@ -176,6 +185,7 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 			return false, cli.Denied("ask "+string(a.From)+" for a new join code", "this join code was already used, and its key has "+
 				"since been removed from the policy")
 		}
+
 		if unsent == nil && !told {
 			a.env.Term.Warn("%s invited you as %s; your key is %s", a.From, a.User, a.Key.Fingerprint())
 			a.env.Term.Info("waiting for %s to add it to the policy; you can press Ctrl-C, and repeat this command later", a.From)
@@ -221,7 +231,7 @@ type acceptedJSON struct {
 // setUp makes later commands and ssh work as the user.
 func (a *answer) setUp(ctx context.Context) error {
 	env := a.env
-	settings, _ := env.ReadSettings() // there are none at first
+	settings, _ := env.ReadSettings() // a new user has no settings yet
 	// A user who only adds a security key keeps the plain one for everything else.
 	_, lost := env.Keys("").Find(ctx, settings.Key, a.c.Policy().People[a.User].Keys)
 	if settings.Person != a.User || lost != nil {
@@ -241,6 +251,7 @@ func Welcome(ctx context.Context, env *cli.Env, key statement.Key) error {
 		}
 		env.Term.Info("added an Include to ~/.ssh/config, so that ssh uses your grants")
 	}
+
 	c, err := env.Offline()
 	if err != nil {
 		return err
@@ -262,14 +273,15 @@ func (a *answer) forgetOtherSignIn() error {
 	return nil
 }
 
-// nextCommand returns a login that one of the user's roles opens, since ssh offers to request the role.
+// nextCommand suggests a first command, if possible an ssh login for one of the user's roles. That needs no grant yet,
+// because ssh offers to request the role.
 func nextCommand(ctx context.Context, c *cli.Connection) string {
 	for _, name := range rolesOf(c.Policy(), c.Person()) {
 		role := c.Policy().Roles[name]
 		if len(role.Accounts) == 0 {
 			continue
 		}
-		// Without hosts, the list of roles is still of use.
+		// If the hosts cannot be fetched, fall back to suggesting pim-ssh roles.
 		found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1}.Within(role.Hosts))
 		if api.IsClockError(err) {
 			c.Term.Warn("%v; %s", err, api.HintClocks)

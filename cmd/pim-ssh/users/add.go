@@ -57,6 +57,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return addUser(cmd.Context(), env, args[0], o)
 		},
 	}
+
 	flags := add.Flags()
 	flags.StringSliceVar(&o.roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's role, if it has only one)")
 	flags.StringSliceVar(&o.groups, "group", nil, "add the user to this `GROUP`, which is created unless its name looks like a typo")
@@ -72,6 +73,7 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.lost, "lost", false, "replace all of the user's keys and passkeys with the key of a new computer")
 	flags.BoolVar(&o.noWait, "no-wait", false, "print the join code and exit; run the command again to continue")
 	o.edit.Add(add)
+
 	cmd := &cobra.Command{Use: "user", Short: "list, invite and remove users", Example: "  pim-ssh user list\n  pim-ssh user add bob"}
 	cmd.AddCommand(add, listCommand(env), showCommand(env), policycmd.RemoveUserCommand(env, true))
 	return cli.Group(cmd)
@@ -94,6 +96,7 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	if err != nil {
 		return err
 	}
+
 	inv, err := loadInvitation(ctx, c, user)
 	if err != nil {
 		return err
@@ -102,6 +105,7 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	if err != nil {
 		return err
 	}
+
 	if inv.isOpen() {
 		if err := inv.receiveKey(ctx, o); err != nil || inv.Key == "" {
 			return err
@@ -112,6 +116,7 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 			return err
 		}
 	}
+
 	outcome, err := policycmd.Edit(ctx, c, o.edit, ch.apply)
 	switch {
 	case errors.Is(err, policycmd.ErrNotSigned):
@@ -125,6 +130,7 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	if err != nil {
 		return err
 	}
+
 	if ch.purpose == lostComputer {
 		block.WarnOfPoolKeys(c, user)
 		if len(c.Policy().People[user].Subjects) > 0 {
@@ -132,6 +138,7 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 				"identity provider, and run: pim-ssh unblock %[1]s --why \"new computer\"", user)
 		}
 	}
+
 	added := addedJSON{User: user, Key: inv.Key, Outcome: outcome}
 	if o.hasKeys {
 		if added.Next, err = loginCommand(ctx, c); err != nil {
@@ -154,6 +161,7 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	if err := ch.readKeys(ctx, c, o); err != nil {
 		return ch, err
 	}
+
 	_, isListed := doc.People[inv.user]
 	switch {
 	case o.lost && !isListed:
@@ -163,18 +171,20 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	case o.hasKeys && inv.isForLostComputer():
 		return ch, cli.Usage("add --lost, which replaces them", "the keys of %s's lost computer are still in the policy", inv.user)
 	case o.hasKeys:
-		ch.purpose = newRights // not that of an earlier invitation
+		ch.purpose = newRights // ignore the purpose of any earlier invitation
 	case o.newLine && isListed && !inv.isForLostComputer():
 		ch.purpose = secondComputer
 	}
 	if isListed && ch.purpose == newRights && !inv.isOpen() && (o.hasKeys || (!o.hasRoles && !o.admin && !o.steward)) {
 		c.Term.Info("%s is already a user; to invite another computer of theirs, add --new-computer", inv.user)
 	}
+
 	startsAgain := ch.purpose != inv.Purpose || o.newLine || o.hasKeys
 	if inv.isOpen() && !startsAgain {
 		doc = inv.policyAtStart()
 		_, isListed = doc.People[inv.user]
 	}
+
 	for _, role := range o.roles {
 		ch.roles = append(ch.roles, statement.RoleName(role))
 	}
@@ -182,11 +192,13 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	if roles := withoutBackupJob(doc.Roles); !o.hasRoles && isJoiner && len(roles) == 1 {
 		ch.roles = roles
 	}
+
 	if inv.Key == "" || startsAgain {
 		if err := checkChange(ctx, c, o.edit, ch); err != nil {
 			return ch, err
 		}
 	}
+
 	if isJoiner && len(withoutBackupJob(doc.People)) == 1 && doc.Roles[firstRole].Approvals.None {
 		if !inv.isOpen() || startsAgain {
 			if inv.Approval, err = offerApproval(ctx, c, inv.user, o.edit.Yes); err != nil {
@@ -197,6 +209,7 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 			ch.approvers = []statement.Person{c.Person(), inv.user}
 		}
 	}
+
 	factor := ch.factor(c.Policy())
 	if o.securityKey {
 		factor = policy.SecurityKey
@@ -207,6 +220,7 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 		}
 		return ch, inv.cancel(ctx)
 	}
+
 	needsKey := !isListed || ch.purpose != newRights || (factor != policy.NoFactor && !doc.HasSecurityKey(inv.user))
 	hasSuitableLine := inv.isOpen() && !factor.StrongerThan(inv.Factor)
 	if startsAgain || (needsKey && !hasSuitableLine) {
@@ -245,6 +259,7 @@ func printAdded(c *cli.Connection, ch change, outcome addedJSON) error {
 	if c.JSON() {
 		return c.Term.JSON(outcome)
 	}
+
 	doc := c.Policy()
 	switch {
 	case ch.purpose != newRights && outcome.Key != "" && outcome.InForce():
@@ -258,6 +273,7 @@ func printAdded(c *cli.Connection, ch change, outcome addedJSON) error {
 	default:
 		c.Term.Info("%s is in the policy, but cannot request any role; to change that, run:\n  pim-ssh user add %[1]s --role ROLE", ch.user)
 	}
+
 	if outcome.Next != "" {
 		c.Term.Info("send %s this command, which holds no secret:", ch.user)
 		c.Term.Result("%s", outcome.Next)

@@ -16,13 +16,13 @@ func addBackupJob(e *policyfile.Editor, doc *policy.Document) {
 	if len(doc.ActiveEligibilityOf(policy.BackupJob, policy.BackupJob)) == 0 {
 		e.Append(policy.BackupJob, "roles", policy.BackupJob, "active")
 	}
-	// Naming the rule raises the policy to the version in which brokers know the job.
+	// Adding this alert rule also raises the policy to the version in which brokers recognise the backup job.
 	if _, exists := doc.Alerts[policy.BackupOverdue]; !exists {
 		e.Set("{severity: warning}", "alerts", string(policy.BackupOverdue))
 	}
 }
 
-// withoutBackupJob returns the names of the other users or roles.
+// withoutBackupJob returns the names of all users or roles except the backup job.
 func withoutBackupJob[Name ~string, Entry any](all map[Name]Entry) []Name {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(name Name) bool { return name == policy.BackupJob })
 }

@@ -38,7 +38,7 @@ type change struct {
 	approvers []statement.Person // if there are any, firstRole needs the approval of one of them
 }
 
-// apply edits whatever the document still lacks.
+// apply makes the change in the policy, skipping any part that is already there.
 func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	name := policyfile.Word(ch.user)
 	switch entry, isListed := doc.People[ch.user]; {
@@ -47,6 +47,7 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	case ch.account != "" && ch.account != entry.Account:
 		return cli.Usage("the same command without --account", "%s is already in the policy, with the account %s", ch.user, entry.Account)
 	}
+
 	var given []statement.Key
 	for _, key := range ch.keys {
 		if !doc.ListsKey(ch.user, key.Key) && !slices.Contains(given, key.Key) {
@@ -60,8 +61,9 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 				e.RemoveKey(ch.user, key)
 			}
 		}
-		e.Remove("people", string(ch.user), "passkeys") // browsers copy them between a user's devices
+		e.Remove("people", string(ch.user), "passkeys") // passkeys may have been synced to the lost computer
 	}
+
 	if ch.passkey.Key != "" && !doc.ListsPasskey(ch.user, ch.passkey.Key) {
 		e.AddPasskey(ch.user, ch.passkey)
 	}
@@ -71,6 +73,7 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	if ch.user == policy.BackupJob {
 		addBackupJob(e, doc)
 	}
+
 	for _, role := range ch.roles {
 		if _, exists := doc.Roles[role]; !exists {
 			return cli.Missing("one of: "+cli.List(cli.RoleNames(doc)), "the policy has no role %s%s", role,
@@ -80,6 +83,7 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 			e.Append(name, "roles", string(role), "eligible")
 		}
 	}
+
 	if ch.steward {
 		e.Append(name, "stewards", "people")
 		if len(doc.Operators) > 0 { // otherwise operator is a role, and nobody is meant to be one permanently
@@ -94,8 +98,8 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	return policycmd.SetGroupsAndSubjects(ch.user, ch.groups, ch.subjects)(e, doc)
 }
 
-// factor returns what the user's key must be able to show for the rights that the change gives. On a new
-// computer, it must also serve for the rights that the user has.
+// factor returns the MFA that the user's key must support for the rights that the change gives. The key of a new
+// computer must also be good enough for the user's existing rights.
 func (ch change) factor(doc *policy.Document) policy.FactorKind {
 	var needed []policy.FactorKind
 	if ch.like != "" {
@@ -110,6 +114,7 @@ func (ch change) factor(doc *policy.Document) policy.FactorKind {
 	if ch.purpose != newRights && doc.MayBe(statement.Operator, ch.user) {
 		needed = append(needed, doc.OperatorSecondFactor)
 	}
+
 	keepsRights := ch.purpose != newRights && doc.HasSecurityKey(ch.user)
 	includesUser := func(names []policy.Name) bool {
 		joins := slices.ContainsFunc(names, func(name policy.Name) bool { return slices.Contains(ch.groups, string(name)) })
@@ -130,6 +135,7 @@ func (ch change) factor(doc *policy.Document) policy.FactorKind {
 			needed = append(needed, doc.OperatorSecondFactor)
 		}
 	}
+
 	for _, strongest := range []policy.FactorKind{policy.SecurityKey, policy.SecurityKeyTouch} {
 		if slices.Contains(needed, strongest) {
 			return strongest

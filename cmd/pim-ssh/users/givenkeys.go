@@ -21,12 +21,14 @@ func (ch *change) readKeys(ctx context.Context, c *cli.Connection, o addOptions)
 			return cli.Invalid("for an SSH key, use --keys", "%v", err)
 		}
 	}
+
 	if !o.hasKeys {
 		return nil
 	}
 	if ch.keys, err = c.UsableKeys(o.keys); err != nil || !o.lost {
 		return err
 	}
+
 	ch.keys = cli.Keep(ch.keys, func(key policyfile.PublicKey) bool {
 		owner, _ := c.Chain().LastOwner(key.Key)
 		if owner != "" {

@@ -16,18 +16,19 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// lineLife is how long a user has to answer, and the steward to fetch the answer.
+// lineLife is how long a join code is valid. The user must reply, and the steward fetch the reply, within this time.
 const lineLife = statement.Day
 
-// invitation is the steward's side. The exported fields are saved until the user is in the policy.
+// invitation is the steward's side of inviting a user. The exported fields are saved until the user is in the policy.
 type invitation struct {
-	Line     string            `json:"line"`     // "": none is open
-	Revision uint64            `json:"revision"` // the one that the line pins
+	Line     string            `json:"line"`     // the join code; "" if no invitation is open
+	Revision uint64            `json:"revision"` // the revision whose hash is in the join code
 	Factor   policy.FactorKind `json:"factor,omitzero"`
 	Purpose  purpose           `json:"purpose,omitzero"`
-	Proposed bool              `json:"proposed,omitzero"` // the brokers have had a revision with Key
+	Proposed bool              `json:"proposed,omitzero"` // a revision that adds Key was sent to the brokers
 	Approval bool              `json:"approval,omitzero"` // the steward agreed that firstRole needs approval
-	// Key is the reply. It is read only once, so a line that leaks later is of no use even to a broker.
+	// Key is the user's reply. It is fetched only once, so not even a broker can replace it if the join code leaks
+	// later.
 	Key statement.Key `json:"key,omitzero"`
 
 	c    *cli.Connection
@@ -46,6 +47,7 @@ func loadInvitation(ctx context.Context, c *cli.Connection, user statement.Perso
 	if err := file.read(inv); err != nil || !inv.isOpen() {
 		return inv, err
 	}
+
 	inv.line, err = invite.Parse(inv.Line)
 	switch {
 	case err != nil || inv.isOvertaken():
@@ -59,8 +61,8 @@ func loadInvitation(ctx context.Context, c *cli.Connection, user statement.Perso
 	return inv, nil
 }
 
-// cancelIfRejected cancels the line if its key is blocked, or its revision was stopped, declined or replaced. The reason
-// may be that a stranger sent the key, so it must not be offered again.
+// cancelIfRejected cancels the invitation if its key is blocked, or its revision was stopped, declined or replaced.
+// That may mean that an impostor sent the key, so it must not be proposed again.
 func (inv *invitation) cancelIfRejected(ctx context.Context) error {
 	c := inv.c
 	blocked, err := block.Keys(ctx, c)
@@ -88,13 +90,14 @@ func (inv *invitation) policyAtStart() *policy.Document {
 	return inv.c.Chain().Until(inv.Revision).Current()
 }
 
-// isOvertaken reports whether the user's keys have changed since the invitation began, other than by its own revision
-// being the newest. Continuing then could bring back a key that the stewards have removed.
+// isOvertaken reports whether the user's keys have changed since the invitation began, unless the only change is that
+// the newest revision added inv.Key. Continuing could then bring back a key that the stewards have removed.
 func (inv *invitation) isOvertaken() bool {
 	chain := inv.c.Chain()
 	if chain.Place(statement.PolicyRef{Revision: inv.Revision, Hash: inv.line.Pin}) != policy.Known {
 		return true
 	}
+
 	before := inv.policyAtStart().People[inv.user].Keys
 	newest := chain.Ref().Revision
 	for revision := inv.Revision + 1; revision <= newest; revision++ {
@@ -106,12 +109,13 @@ func (inv *invitation) isOvertaken() bool {
 	return false
 }
 
-// open makes a new line in place of any earlier one.
+// open creates a new join code, and cancels any earlier one.
 func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpose purpose) error {
 	approval := inv.Approval
 	if err := inv.cancel(ctx); err != nil {
 		return err
 	}
+
 	address, err := cli.Read(ctx, inv.c, (*api.Client).ReadyAddress)
 	if err != nil {
 		return err
@@ -120,6 +124,7 @@ func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpo
 	if inv.line, err = invite.New(invite.User, address, pinned.Hash, inv.c.Clock().Add(lineLife)); err != nil {
 		return err
 	}
+
 	inv.Line = inv.line.Text()
 	inv.Revision = pinned.Revision
 	inv.Factor = factor
@@ -136,7 +141,8 @@ func (inv *invitation) forget() error {
 	return inv.file.remove()
 }
 
-// cancel makes the line useless by forgetting it. The letter only tells its holder to stop waiting.
+// cancel invalidates the join code by deleting the saved invitation. Updating the letter only tells the user to stop
+// waiting.
 func (inv *invitation) cancel(ctx context.Context) error {
 	if inv.isOpen() {
 		_ = inv.putLetter(ctx, true) // the mailbox may have expired, or its broker may be gone
@@ -160,16 +166,18 @@ func (inv *invitation) putLetter(ctx context.Context, cancelled bool) error {
 // invitedJSON is what user add prints with --json before it waits.
 type invitedJSON struct {
 	User    statement.Person `json:"user"`
-	State   string           `json:"state"` // invited
+	State   string           `json:"state"` // always "invited"
 	Line    string           `json:"line"`
 	Expires statement.Time   `json:"expires"`
 }
 
-// receiveKey sets Key to the user's reply. If there is none yet, it prints the line, and waits if it may.
+// receiveKey sets Key to the user's reply. If there is none yet, it prints the join code and waits, unless --no-wait is
+// set.
 func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 	if inv.Key != "" {
 		return nil
 	}
+
 	c := inv.c
 	if err := inv.putLetter(ctx, false); err != nil {
 		return cli.WithHint(err, "run this command again; if that broker is gone, add --new-code")
@@ -177,6 +185,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 	if done, err := inv.readReply(ctx); done || err != nil {
 		return err
 	}
+
 	if c.JSON() {
 		if err := c.Term.JSON(invitedJSON{inv.user, "invited", inv.Line, inv.line.Expires}); err != nil {
 			return err
@@ -188,6 +197,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 		c.Term.Info("send this command to %s privately; it works once, until %s:", inv.user, c.Until(inv.line.Expires))
 		c.Term.Result("pim-ssh login %s", inv.Line)
 	}
+
 	repeat := "repeat this command"
 	if o.newLine {
 		repeat += " without --new-code or --new-computer"
@@ -207,6 +217,7 @@ func (inv *invitation) readReply(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	mail, err := brokers.ReadMailbox(ctx, inv.line)
 	switch {
 	case inv.line.Expires <= inv.c.Clock():
@@ -216,6 +227,7 @@ func (inv *invitation) readReply(ctx context.Context) (done bool, err error) {
 	case err != nil || mail.Reply == nil:
 		return false, err
 	}
+
 	key, err := inv.parseReply(mail.Reply)
 	if err != nil {
 		return false, errors.Join(cli.Invalid(again, "cannot add the key that was sent for %s: %v", inv.user, err), inv.cancel(ctx))

@@ -18,7 +18,7 @@ import (
 type letter struct {
 	User      statement.Person  `json:"user"`
 	From      statement.Person  `json:"from"`
-	Factor    policy.FactorKind `json:"factor,omitzero"` // what the key must be able to show
+	Factor    policy.FactorKind `json:"factor,omitzero"` // the MFA that the key must support
 	Purpose   purpose           `json:"purpose,omitzero"`
 	Cancelled bool              `json:"cancelled,omitzero"`
 }
@@ -51,6 +51,7 @@ func poll(ctx context.Context, env *cli.Env, step func() (done bool, err error))
 		case isDown && !wasDown:
 			env.Term.Warn("%s; still waiting", err)
 		}
+
 		wasDown = isDown
 		if !backoff.Sleep(ctx, pauses.Next()) {
 			return context.Cause(ctx)

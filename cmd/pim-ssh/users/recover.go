@@ -12,8 +12,8 @@ import (
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
 )
 
-// Recover is pim-ssh login --recovery-key. It joins by a signed policy file, and has custodians replace the user's keys
-// with one of this computer. Repeating it signs nothing more.
+// Recover is pim-ssh login --recovery-key. It joins using a signed policy file, and has the custodians replace the
+// user's keys with a key on this computer. Running it again does not sign a second revision.
 func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.Settings, flags cli.EditFlags) error {
 	c, err := env.Join(typed, signedPolicy)
 	if err != nil {
@@ -27,7 +27,7 @@ func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.S
 		return cli.Usage("add --user with one of: "+cli.List(doc.Stewards.People), "--recovery-key replaces the keys of a steward")
 	}
 
-	saved, _ := env.ReadSettings() // there are none at first
+	saved, _ := env.ReadSettings() // a new computer has no settings yet
 	if saved.Person != "" && saved.Person != typed.Person {
 		return cli.Invalid("add --profile NAME, or use another account", "this account is logged in as %s", saved.Person)
 	}

@@ -19,7 +19,7 @@ func savedFileAt(env *cli.Env, name ...string) (savedFile, error) {
 	return savedFile(filepath.Join(dir, filepath.Join(name...))), err
 }
 
-// read leaves the value as it is if there is no file.
+// read decodes the file into value. If the file does not exist, value is unchanged.
 func (f savedFile) read(value any) error {
 	data, err := os.ReadFile(string(f))
 	if errors.Is(err, fs.ErrNotExist) {

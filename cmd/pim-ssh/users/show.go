@@ -22,14 +22,14 @@ type Description struct {
 	policy.PersonEntry
 	Duties   []string             `json:"duties"`
 	Groups   []string             `json:"groups"`
-	Eligible []statement.RoleName `json:"eligible"` // now or later
+	Eligible []statement.RoleName `json:"eligible"` // includes eligibility that starts later
 	Approves []statement.RoleName `json:"approves"`
 	Caveat   string               `json:"caveat,omitzero"` // why these lists may be incomplete
 
 	eligibility []string // Eligible, with dates and hosts
 }
 
-// Describe also describes users whom the policy does not list.
+// Describe returns what the policy says about a user, who need not be listed in it.
 func Describe(c *cli.Connection, user statement.Person) Description {
 	doc := c.Policy()
 	d := Description{User: user}
@@ -37,6 +37,7 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 	if d.Listed {
 		doc = doc.As(nil) // the viewer's own SSO session would hide the rights of their listed keys
 	}
+
 	d.PersonEntry, _ = doc.Entry(user)
 	d.Duties = dutiesOf(doc, user)
 	for _, group := range slices.Sorted(maps.Keys(doc.Groups)) {
@@ -44,6 +45,7 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 			d.Groups = append(d.Groups, string(group))
 		}
 	}
+
 	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
 		for _, e := range doc.EligibilityOf(user, role) {
 			if e.Until == 0 || c.Clock() < e.Until {
@@ -51,11 +53,12 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 				d.eligibility = append(d.eligibility, string(role)+strings.TrimPrefix(e.String(), string(e.Who)))
 			}
 		}
-		if doc.Decides(user, role, math.MaxInt32) { // also as a fallback
+		if doc.Decides(user, role, math.MaxInt32) { // includes fallback approvers
 			d.Approves = append(d.Approves, role)
 		}
 	}
 	d.Eligible = slices.Compact(d.Eligible)
+
 	switch {
 	case user.FromDirectory():
 		d.Caveat = "The policy does not list SSO users. Only the identity provider knows whether this one exists, and " +
@@ -81,7 +84,7 @@ func dutiesOf(doc *policy.Document, user statement.Person) (duties []string) {
 	return duties
 }
 
-// Facts returns who the user is.
+// Facts returns the user's account, duties and groups as card fields.
 func (d Description) Facts() []term.Field {
 	return []term.Field{{Label: "account", Lines: cli.NonEmpty(string(d.Account))}, {Label: "is", Lines: d.Duties},
 		{Label: "groups", Lines: d.Groups}}
@@ -114,6 +117,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 			if c.Policy().HasSSO() {
 				defer c.Term.Warn("SSO users, and roles from SSO groups, are not shown: only the identity provider knows them")
 			}
+
 			var all []Description
 			var rows [][]string
 			for _, user := range slices.Sorted(maps.Keys(c.Policy().People)) {
@@ -122,6 +126,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 				rows = append(rows, []string{string(user), cmp.Or(cli.List(d.Groups), "-"), cmp.Or(cli.List(d.Eligible), "-"),
 					cli.List(d.Duties)})
 			}
+
 			if c.JSON() {
 				return term.JSONLines(c.Term, all)
 			}
@@ -147,6 +152,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if err := c.CheckUser(user, nil); err != nil {
 				return err
 			}
+
 			d := Describe(c, user)
 			if c.JSON() {
 				return c.Term.JSON(d)

@@ -41,7 +41,7 @@ func readAccess(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	return content{layout.Counted("Current access", p.Total), "access", p}, err
 }
 
-// visibleGrants says which grants brokers show to the user, and is "" if they show all.
+// visibleGrants returns a sentence about which grants the user can see, or "" if they can see all.
 func visibleGrants(c *cli.Connection) string {
 	switch {
 	case c.Oversees():

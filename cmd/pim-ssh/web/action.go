@@ -19,31 +19,33 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// form is what one kind of form asks for.
+// form describes an HTML form and the action that it triggers.
 type form struct {
-	path string // it is posted there
-	view string // the view that has it
-	key  string // the field that names the view's subject in its address; may be ""
+	path string // the path that the form is posted to
+	view string // the path of the view that contains the form
+	key  string // the query parameter that selects the view's subject, such as "id"; may be ""
 
-	// do signs nothing before consent has returned nil. It returns where the person goes on.
+	// do runs the action and returns a link to the next page. It must not sign anything before consent has returned
+	// nil.
 	do func(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (next link, err error)
 
-	// onlyGivesUp reports whether do will only deny a request or end the user's own access. nil: never.
+	// onlyGivesUp reports whether do will only deny a request or end the user's own access. A nil function means false.
 	onlyGivesUp func(fields url.Values) bool
 }
 
-// stillPending is how a form says that it succeeded, but that the request is not granted yet. It is the page's title.
+// stillPending is returned by an action that succeeded, if the request is not granted yet. Its text becomes the page
+// title.
 type stillPending string
 
 func (p stillPending) Error() string { return string(p) }
 
 type link struct{ Text, To string }
 
-// action is one posted form, on its way to a signature.
+// action tracks a submitted form through confirmation and signing.
 type action struct {
 	Card          term.Card
-	Question      string // "": it has not come so far
-	Touch         bool   // a touch answers it
+	Question      string // the confirmation prompt; "" until the action reaches it
+	Touch         bool   // the user confirms by touching a security key
 	Agreed        bool
 	Done          bool
 	Pending       stillPending
@@ -51,7 +53,7 @@ type action struct {
 	Said          []string // what the command would have printed
 	Problem       *layout.Problem
 	Next          link
-	Back          string // the form, with what was typed
+	Back          string // a link back to the form, with the user's input filled in
 }
 
 // maxActions is how many actions are remembered.
@@ -64,7 +66,7 @@ type actions struct {
 	byID map[int]action
 }
 
-// begin adds an action. While another runs, it adds none, and returns that one's id.
+// begin adds an action. If another is still running, it returns that action's ID and false instead.
 func (all *actions) begin(a action) (id int, begun bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -85,7 +87,7 @@ func (all *actions) change(id int, f func(*action)) {
 	all.byID[id] = a
 }
 
-// get returns the action with an id as it stands in an address.
+// get looks up an action by the ID from a URL.
 func (all *actions) get(id string) (action, bool) {
 	n, _ := strconv.Atoi(id)
 	all.mu.Lock()
@@ -94,38 +96,43 @@ func (all *actions) get(id string) (action, bool) {
 	return a, known
 }
 
-// post starts an action, which goes on until ctx ends. It leads back to the form if that has a mistake, and otherwise
-// to the action's page.
+// post starts an action, which can outlive the HTTP request and is bounded by ctx. It redirects back to the form if the
+// input is invalid, and otherwise to the action's page.
 func (s *server) post(ctx context.Context, w http.ResponseWriter, r *http.Request, f form) {
 	if err := r.ParseForm(); err != nil {
 		s.refuse(w, http.StatusBadRequest, fmt.Sprintf("cannot read the form (the limit is %d bytes): %v", maxForm, err))
 		return
 	}
+
 	fields := r.PostForm
 	back := backTo(f, r.PostForm)
-	if fields.Has("refresh") { // a search within the form. It is posted so that no TOTP code gets into an address.
+	if fields.Has("refresh") { // a search within the form, which uses POST to keep TOTP codes out of URLs
 		redirect(w, back)
 		return
 	}
+
 	id, begun := s.actions.begin(action{Back: back})
 	page := "action?n=" + strconv.Itoa(id)
 	if !begun {
 		redirect(w, back+"&busy="+strconv.Itoa(id))
 		return
 	}
+
 	settled := make(chan struct{})
-	go s.act(ctx, id, f, fields, sync.OnceFunc(func() { close(settled) })) // a question on a terminal cannot be taken back
+	// A terminal prompt cannot be cancelled, so it outlives this request.
+	go s.act(ctx, id, f, fields, sync.OnceFunc(func() { close(settled) }))
 	select {
 	case <-settled:
 	case <-time.After(2 * time.Second):
 	}
+
 	if a, _ := s.actions.get(strconv.Itoa(id)); a.Problem != nil && a.Question == "" {
 		page = back + "&failed=" + strconv.Itoa(id)
 	}
 	redirect(w, page)
 }
 
-// backTo returns the address of a form with what was typed into it, except a code.
+// backTo returns the URL of a form with the user's input filled in, except for the TOTP code.
 func backTo(f form, fields url.Values) string {
 	kept := url.Values{}
 	for _, name := range []string{f.key, "why", "for", "hosts", "ticket", "at", "q", "alert"} {
@@ -136,11 +143,12 @@ func backTo(f form, fields url.Values) string {
 	return f.view + "?" + kept.Encode()
 }
 
-// act runs an action on a connection of its own, as a command would. It calls settled when it asks, and when it ends.
+// act runs an action on its own connection, as a command would. It calls settled before prompting, and when it ends.
 func (s *server) act(ctx context.Context, id int, f form, fields url.Values, settled func()) {
 	defer settled()
 	s.keyboard.Lock()
 	defer s.keyboard.Unlock()
+
 	var said transcript
 	env := s.env.With(term.New(io.Discard, io.MultiWriter(&said, s.env.Stderr), term.Options{NoInput: s.env.NoInput}))
 	next, err := func() (link, error) {
@@ -157,6 +165,7 @@ func (s *server) act(ctx context.Context, id int, f form, fields url.Values, set
 			settled()
 		}))
 	}()
+
 	lines := said.take()
 	isUnconfirmed := errors.Is(err, requests.ErrUnconfirmed)
 	if isUnconfirmed {
@@ -167,11 +176,13 @@ func (s *server) act(ctx context.Context, id int, f form, fields url.Values, set
 	if isPending {
 		err = nil
 	}
+
 	s.situation.drop()
 	s.readiness.drop()
 	if err = cli.Cause(err); err != nil {
 		s.env.Term.Warn("%s %s", term.Bad("pim-ssh:"), err)
 	}
+
 	s.actions.change(id, func(a *action) {
 		a.Done = true
 		a.Said = lines
@@ -191,6 +202,7 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, http.StatusNotFound, "The result of this action is no longer available.")
 		return
 	}
+
 	p := s.page("Waiting for confirmation", "")
 	switch {
 	case a.Problem != nil:
@@ -203,6 +215,7 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	case a.Agreed && !a.Touch:
 		p.Title = "Submitting"
 	}
+
 	body, err := layout.Render(templates, "action", a)
 	if err != nil {
 		p.Problem = problemOf(err)
@@ -213,7 +226,7 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	s.write(w, http.StatusOK, p)
 }
 
-// formProblem returns why the form that led back to a view was not taken, or nil.
+// formProblem returns the error to show after a rejected form has redirected back to its view, or nil.
 func (s *server) formProblem(query url.Values) *layout.Problem {
 	if a, known := s.actions.get(query.Get("busy")); known && (a.Done || (a.Agreed && !a.Touch)) {
 		return &layout.Problem{Text: "Nothing was sent, because another action was still running. Submit the form again."}
@@ -224,7 +237,7 @@ func (s *server) formProblem(query url.Values) *layout.Problem {
 	if a.Problem == nil {
 		return nil
 	}
-	return &layout.Problem{Text: a.Problem.Text} // a hint would name flags
+	return &layout.Problem{Text: a.Problem.Text} // drop the hint, which is about command-line flags
 }
 
 func (s *server) refuse(w http.ResponseWriter, status int, text string) {

@@ -60,7 +60,8 @@ func readAlertRows(ctx context.Context, c *cli.Connection) (rows []alertRow, _ e
 	return rows, err
 }
 
-// groupAlerts takes rows in the order of readAlertRows. Each group has all its rows.
+// groupAlerts groups rows by rule and severity, without truncating the groups. The rows must be sorted as by
+// readAlertRows.
 func groupAlerts(rows []alertRow) (groups []alertGroup) {
 	for i, a := range rows {
 		if i == 0 || a.Rule != rows[i-1].Rule || a.Severity != rows[i-1].Severity {
@@ -77,7 +78,7 @@ func groupAlerts(rows []alertRow) (groups []alertGroup) {
 type alertsPage struct {
 	layout.List[alertRow]
 	Groups  []alertGroup
-	IsPaged bool // else it shows a few alerts of each cause, so that a flood of one hides no other
+	IsPaged bool // if false, the page shows a few alerts per cause, so that a flood cannot hide other causes
 	Typed   url.Values
 }
 
@@ -86,9 +87,10 @@ func readAlerts(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		return content{}, err
 	}
-	if len(rows) == 0 || rows[0].Severity != policy.Critical { // a critical alert comes first
+	if len(rows) == 0 || rows[0].Severity != policy.Critical { // no warning is shown above a critical alert
 		hosts.WarnOfRefusingHosts(ctx, c)
 	}
+
 	for i, a := range rows {
 		rows[i].Ticked = slices.Contains(query["alert"], a.ID.String())
 	}
@@ -98,6 +100,7 @@ func readAlerts(ctx context.Context, c *cli.Connection, query url.Values) (conte
 		{Name: "severity", Label: "Severity", Of: func(a alertRow) string { return string(a.Severity) }},
 		{Name: "rule", Label: "Rule", Of: func(a alertRow) string { return string(a.Rule) }},
 	}...)}
+
 	p.IsPaged = query.Get("rule") != "" || len(p.Rows) == len(p.Matches)
 	if p.IsPaged {
 		p.Groups = groupAlerts(p.Rows)
@@ -115,10 +118,12 @@ func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, cons
 	if why == "" || len(fields["alert"]) == 0 {
 		return link{}, cli.Usage("", "select the alerts that you have investigated, and describe what you found")
 	}
+
 	open, err := openAlerts(ctx, c)
 	if err != nil {
 		return link{}, err
 	}
+
 	var chosen []alert.Alert
 	card := term.Card{Title: "alerts" + cli.Unverified}
 	for _, a := range open {
@@ -131,10 +136,12 @@ func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, cons
 	if len(chosen) == 0 {
 		return link{}, cli.Missing("", "nothing to acknowledge: the selected alerts are no longer open, or are about you")
 	}
+
 	count := cli.Count(len(chosen), "alert")
 	if err := withReason(consent, why)(ctx, card, "acknowledge "+count+"?"); err != nil {
 		return link{}, err
 	}
+
 	done, err := alerts.Acknowledge(ctx, c, chosen, why)
 	if err != nil {
 		return link{}, err

@@ -50,19 +50,19 @@ func (f *grantFilter) open(ctx context.Context, c *cli.Connection) (*reader.Sele
 	return s, audit.OpenWith(ctx, c, s)
 }
 
-// isMistyped reports whether an error is about what was typed. The form then stays, to be corrected.
+// isMistyped reports whether err was caused by the user's input, in which case the form is shown again.
 func isMistyped(err error) bool {
 	return broker.KindOf(err) == broker.Invalid || broker.KindOf(err) == broker.Missing
 }
 
-// answer verifies the grants and entries that fit, oldest first.
+// answer verifies and returns the matching grants and break-glass sessions, oldest first.
 func (f grantFilter) answer(ctx context.Context, c *cli.Connection, s *reader.Selection) (reader.Answer, error) {
 	stop := s.UseCache()
 	defer stop()
 	return s.Answer(ctx, audit.KeepAccount(c.Term, statement.Account(f.Account)))
 }
 
-// preview is answer without verdicts: the brokers have signed each event, but nothing else is checked.
+// preview is a faster version of answer. The brokers have signed each event, but nothing else is verified.
 func (f grantFilter) preview(c *cli.Connection, s *reader.Selection) (a reader.Answer, _ error) {
 	all, err := s.Grants()
 	if keep := audit.KeepAccount(c.Term, statement.Account(f.Account)); keep != nil && err == nil {

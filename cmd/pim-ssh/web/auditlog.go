@@ -25,20 +25,20 @@ import (
 )
 
 const (
-	// recordTimeout is how long years of the record, or a huge recording, may take.
+	// recordTimeout is long enough to read years of the audit log, or a huge recording.
 	recordTimeout                   = 15 * time.Minute
 	grantsPerPage                   = 50
-	longLog                         = 5000 // events
-	reuseFor      statement.Seconds = 120  // the verified list of a long log
+	longLog                         = 5000 // a log with more events than this gets a preview first
+	reuseFor      statement.Seconds = 120  // how long the verified list of a long log is reused
 	maxReasons                      = 20
 	defaultPeriod                   = "30d"
 )
 
-// auditViews are the views that read the record.
+// auditViews are the views that read the audit log.
 type auditViews struct {
-	reader, player *connection // so that a long recording holds up no list
+	reader, player *connection // separate, so that loading a recording does not block the lists
 	identities     []age.Identity
-	last           grantList // of a long log; guarded by reader
+	last           grantList // the last verified list of a long log; guarded by reader
 }
 
 func (a *auditViews) views() []view {
@@ -62,7 +62,7 @@ func unlessAuditor(c *cli.Connection) string {
 		cmp.Or(requestAdvice(c, statement.Auditor), " To see who they are, run pim-ssh policy show.")
 }
 
-// requestAdvice is a sentence that names the request which would make the user one of these admins, or "".
+// requestAdvice tells the user how to request one of these admin roles, or returns "" if they are not eligible.
 func requestAdvice(c *cli.Connection, admins ...statement.Admin) string {
 	role, eligible := c.Policy().AdminRoleFor(c.Person(), admins...)
 	if !eligible {
@@ -71,8 +71,8 @@ func requestAdvice(c *cli.Connection, admins ...statement.Admin) string {
 	return " To become one, run pim-ssh request " + string(role) + ` --why "…".`
 }
 
-// completeLink returns the address of the page that a preview stands in for, and "" if that is the one to show now.
-// complete.js loads it.
+// completeLink returns the URL of the full page, which complete.js loads to replace a preview. It returns "" if query
+// already asks for the full page.
 func completeLink(path string, query url.Values) string {
 	if query.Has("complete") {
 		return ""
@@ -88,7 +88,7 @@ type recordPage struct {
 	CSV     string
 }
 
-// grantList is all the pages of one answer.
+// grantList is the full result of an audit query, before paging.
 type grantList struct {
 	Filter  grantFilter
 	Verdict audit.PageVerdict
@@ -96,11 +96,11 @@ type grantList struct {
 	grants  []reader.Grant // newest first
 
 	Complete  string // the link to the verified list, if this is a preview
-	IsLastDay bool   // the preview has only that
-	Update    string // the link to a current list, if this one is shown again
+	IsLastDay bool   // the preview covers only the last day
+	Update    string // the link to a fresh list, if this one was reused
 }
 
-// recordRow is a grant or entry in words.
+// recordRow is a grant or break-glass session, formatted for display.
 type recordRow struct {
 	reader.Grant
 	Short, Who, Where, As, ApprovedBy string
@@ -115,7 +115,7 @@ func newRecordRow(a reader.Grant) recordRow {
 	return row
 }
 
-// Status is "" for a break-glass or console session.
+// Status returns the grant's status, or "" for a break-glass or console session.
 func (r recordRow) Status() requestview.Status {
 	if r.Kind != summary.ByGrant {
 		return ""
@@ -123,10 +123,10 @@ func (r recordRow) Status() requestview.Status {
 	return requestview.StatusOfPhase(broker.Phase(r.State))
 }
 
-// ShownState is the verdict on the row.
+// ShownState returns the verification result to display for the row.
 func (r recordRow) ShownState() verdict.State { return audit.ShownState(r.Verdict) }
 
-// NeedsALook reports whether a host refused something, found residue or recorded less than it should.
+// NeedsALook reports whether a host refused something, found changes left behind, or recorded less than it should.
 func (r recordRow) NeedsALook() bool {
 	return r.Refusals+r.Incomplete+r.SummedReports+len(r.Residue) > 0
 }
@@ -147,7 +147,7 @@ func (a *auditViews) find(ctx context.Context, c *cli.Connection, query url.Valu
 	var answer reader.Answer
 	switch {
 	case list.Complete == "":
-		a.last = grantList{} // a failure must not be followed by an earlier verdict
+		a.last = grantList{} // if verification fails, the earlier result must not be shown again
 		answer, err = list.Filter.answer(ctx, c, s)
 	case a.last.canReplace(list):
 		a.last.Update = list.Complete
@@ -185,6 +185,7 @@ func (a *auditViews) readRecord(ctx context.Context, c *cli.Connection, query ur
 	if err != nil {
 		return content{}, err
 	}
+
 	found := list.grants
 	skip := min(layout.SkipOf(query), max(len(found)-1, 0))
 	for _, one := range found[skip:min(skip+grantsPerPage, len(found))] {
@@ -215,13 +216,15 @@ func (a *auditViews) saveGrants(w http.ResponseWriter, r *http.Request) {
 		}
 		return audit.WriteGrantsCSV(&file, answer.Grants)
 	})
-	for _, warning := range warnings { // a file has no place for them
+
+	for _, warning := range warnings { // the CSV cannot hold warnings, so print them in the terminal
 		a.reader.terminal.Warn("grants.csv: %s", warning)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), statusOf(err))
 		return
 	}
+
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	w.Header().Set("Content-Disposition", `attachment; filename="grants.csv"`)
 	_, _ = w.Write(file.Bytes()) // it fails only when the browser has gone

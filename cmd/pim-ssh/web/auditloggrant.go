@@ -19,20 +19,20 @@ import (
 
 const (
 	eventsPerPage = 500
-	maxAnchored   = 20 // recordings that the page of a grant links to
+	maxAnchored   = 20 // the most recordings that a grant's page links to
 )
 
 type recordedGrantPage struct {
 	recordRow
 	Shown      audit.PageVerdict
 	Facts      []term.Field
-	Unverified string // why the request and its approvals prove no grant here
+	Unverified string // why the request and its approvals failed verification, or ""
 	Anchored   []anchored
 	Timeline   []summary.Event
 	Pager      layout.Pager
 }
 
-// anchored is a recording as a host's report names it.
+// anchored is a session recording whose hash a host has reported to the audit log.
 type anchored struct {
 	ID      statement.RecordingID
 	At      statement.Time
@@ -41,7 +41,7 @@ type anchored struct {
 	Service string
 }
 
-// openAccess opens the record for the grant or entry that a query names.
+// openAccess opens the audit log for the grant or break-glass session that a query names.
 func openAccess(ctx context.Context, c *cli.Connection, query url.Values) (*reader.Selection, error) {
 	s := &reader.Selection{Question: summary.Question{ID: query.Get("id")}}
 	if s.ID == "" {
@@ -59,8 +59,10 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 	if err != nil {
 		return content{}, err
 	}
+
 	found := answer.Grants[len(answer.Grants)-1]
 	p := recordedGrantPage{recordRow: newRecordRow(found), Shown: audit.NewPageVerdict(s, found.Verdict, maxReasons)}
+
 	var dossier broker.Dossier
 	skip := layout.SkipOf(query)
 	all := 0
@@ -85,6 +87,7 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 		}
 		return nil
 	})
+
 	p.Pager = layout.NewPager("record-grant", url.Values{"id": {p.ID}}, skip, len(p.Timeline), eventsPerPage, all)
 	p.Facts = p.facts(p.approvals(ctx, c, dossier))
 	title := "Grant "
@@ -105,8 +108,9 @@ func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d 
 	if p.Kind != summary.ByGrant {
 		return nil
 	}
+
 	if p.State == string(broker.PhaseReturned) || p.State == string(broker.PhaseRevoked) {
-		d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: p.EndedAt} // so that the policy of its time counts
+		d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: p.EndedAt} // verify against the policy at the time it ended
 	}
 	r, err := c.VerifyDossierContext(ctx, d)
 	switch {
@@ -121,6 +125,7 @@ func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d 
 		return []term.Field{{Label: "brokers", Unverified: true,
 			Lines: []string{"report that it was approved by " + cmp.Or(p.ApprovedBy, "nobody")}}}
 	}
+
 	for _, d := range r.Decisions {
 		if d.Counts && d.Verdict == statement.Approve {
 			fields = append(fields, term.NewField("approved", string(d.Person)+", "+d.Created.String(),
@@ -139,7 +144,8 @@ func (p *recordedGrantPage) facts(approvals []term.Field) []term.Field {
 		window += " to " + p.Until.String()
 	}
 	ended := *p.Access
-	ended.EndedWhy = "" // it stands behind a bar
+	ended.EndedWhy = "" // the reason is shown separately, as quoted text
+
 	return slices.Concat([]term.Field{
 		{Label: "labels", Lines: cli.NonEmpty(cli.Labels(p.Labels))},
 		{Label: "as", Lines: cli.NonEmpty(p.As)},

@@ -23,15 +23,16 @@ type ticket struct {
 	isValid      atomic.Bool
 }
 
-// browserLink returns a URL that leads to the address without containing its secret, because every account can read the
-// browser's arguments. On Linux it is a ticket, since a browser in a snap or outside WSL cannot read our files. Other
-// systems do not say who connects, so there it is a private file. The caller calls remove, even after an error.
+// browserLink returns a URL that redirects to address without containing its secret, because every local account can
+// read the browser's arguments. On Linux it is a one-time ticket, since a browser in a snap or outside WSL cannot read
+// our files. Other systems cannot identify the connecting account, so there it is a private file. The caller must call
+// remove, even after an error.
 func (s *server) browserLink(system, address string) (link string, remove func(), err error) {
 	if system == "linux" {
 		s.ticket.path = "/" + rand.Text()
 		s.ticket.target = address
 		s.ticket.isValid.Store(true)
-		time.AfterFunc(2*time.Minute, func() { s.ticket.isValid.Store(false) }) // if no browser started
+		time.AfterFunc(2*time.Minute, func() { s.ticket.isValid.Store(false) }) // in case no browser uses it
 		return "http://" + s.at.String() + s.ticket.path, func() {}, nil
 	}
 

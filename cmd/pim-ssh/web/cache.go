@@ -8,16 +8,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// cache holds the result of a slow read, which it repeats on a connection of its own while pages ask for it.
+// cache holds the result of a slow read. It refreshes the result in the background, on its own connection, for as long
+// as pages ask for it.
 type cache[T any] struct {
-	ctx    context.Context // ends the reads
+	ctx    context.Context // cancels the background reads
 	reader *connection
 	read   func(context.Context, *cli.Connection) (T, error)
-	every  func(T) time.Duration // how often to read again; 0: for every page
+	every  func(T) time.Duration // the refresh period; 0 means read again for every page
 
 	mu      sync.Mutex
 	last    cached[T]
-	reading chan struct{} // closed at the end of the running read; nil without one
+	reading chan struct{} // closed when the current read ends; nil if none is running
 	drops   int
 }
 
@@ -32,9 +33,9 @@ type cached[T any] struct {
 }
 
 const (
-	usablePeriods = 3               // no page shows an older result
-	restFactor    = 5               // the period is at least so many times as long as the read
-	retryAfter    = 2 * time.Second // a failure
+	usablePeriods = 3               // a result older than this many periods is not shown
+	restFactor    = 5               // the period is at least this multiple of the read's duration
+	retryAfter    = 2 * time.Second // the delay before retrying a failed read
 )
 
 func newCache[T any](ctx context.Context, s *server, read func(context.Context, *cli.Connection) (T, error),
@@ -82,6 +83,7 @@ func (k *cache[T]) get(ctx context.Context, c *cli.Connection) (none T, _ error)
 		k.wait(ctx)
 		r, _ = k.state()
 	}
+
 	if ctx.Err() != nil {
 		return none, context.Cause(ctx)
 	}
@@ -111,7 +113,7 @@ func (k *cache[T]) state() (cached[T], chan struct{}) {
 	return k.last, k.reading
 }
 
-// drop makes pages wait for a read that starts after now.
+// drop invalidates the cached result, and that of any read in progress.
 func (k *cache[T]) drop() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -121,18 +123,21 @@ func (k *cache[T]) drop() {
 func (k *cache[T]) refresh(drops int) {
 	ctx, cancel := context.WithTimeout(k.ctx, recordTimeout)
 	defer cancel()
+
 	start := time.Now()
 	r := cached[T]{began: k.reader.env.Now().Round(0), drops: drops}
 	r.warnings, r.err = k.reader.use(ctx, func(ctx context.Context, c *cli.Connection) (err error) {
 		r.value, err = k.read(ctx, c)
 		return err
 	})
+
 	r.period = k.every(r.value)
 	if r.period > 0 && r.err != nil {
 		r.period = retryAfter + time.Since(start)
 	} else if r.period > 0 {
 		r.period = max(r.period, restFactor*time.Since(start))
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	close(k.reading)

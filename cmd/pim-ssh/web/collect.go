@@ -13,10 +13,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-// collectEvery is how often brokers are asked while a request of the person's waits.
+// collectEvery is how often the brokers are polled while one of the user's requests is pending.
 const collectEvery = 2 * time.Second
 
-// collect puts the certificates of the person's requests where ssh finds them, whether a page is open or not.
+// collect fetches the user's certificates for ssh as their requests are granted, even if no page is open.
 func (s *server) collect(ctx context.Context) {
 	for {
 		var again <-chan time.Time
@@ -32,7 +32,7 @@ func (s *server) collect(ctx context.Context) {
 	}
 }
 
-// collectOnce reports whether there may be more to collect.
+// collectOnce fetches the certificates that are ready, and reports whether to poll again.
 func (s *server) collectOnce(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -44,7 +44,8 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 		ssh.UpdateHostList(c.Env)
 		return err
 	})
-	if !waits && err == nil { // else the same lines would come again
+
+	if !waits && err == nil { // print warnings only on the last poll, to avoid repeating them
 		for _, line := range said {
 			s.env.Term.Warn("%s", line)
 		}
@@ -52,16 +53,18 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 	return waits || err != nil
 }
 
-// collectCertificate is requests.CollectIfReady where that signs nothing. It reports whether a certificate is still to come.
+// collectCertificate calls requests.CollectIfReady, unless that would need the user's signature. It reports whether a
+// certificate is still expected.
 func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request) (waits bool) {
 	private, _ := c.Grants.SavedKey(r.Dossier.Stem())
 	if private == nil || !requestview.IsOpen(r, c.Clock()) {
-		requests.CollectIfReady(ctx, c, r) // it removes what has ended
+		requests.CollectIfReady(ctx, c, r) // cleans up if the request has ended
 		return false
 	}
 	if r.Grant == nil {
 		return true
 	}
+
 	hasCertificate := func() bool {
 		certificate, _ := c.Grants.Certificate(*r.Grant)
 		return certificate != nil
@@ -69,6 +72,7 @@ func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request
 	if hasCertificate() {
 		return false
 	}
+
 	key, _ := statement.KeyOfPublic(private.Public())
 	if key.Type() != c.Policy().GrantKeyType().Algorithm() || !slices.Contains(r.Grant.Keys, key) {
 		c.Term.Warn("the certificate requires a new key, which you must sign for; run: pim-ssh access cert %s", cli.ShortID(r.GrantID()))

@@ -48,6 +48,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return run(cmd.Context(), env, start, noBrowser, identityFiles)
 		},
 	}
+
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the URL without opening a browser")
 	cmd.Flags().StringArrayVarP(&identityFiles, "identity", "i", nil,
 		"decrypt session recordings with the age private key in `FILE` (repeatable)")
@@ -60,6 +61,7 @@ func run(ctx context.Context, env *cli.Env, start string, noBrowser bool, identi
 	if err != nil {
 		return err
 	}
+
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		return fmt.Errorf("cannot listen on 127.0.0.1: %w", err)
@@ -70,6 +72,7 @@ func run(ctx context.Context, env *cli.Env, start string, noBrowser bool, identi
 		return err
 	}
 	s.audit.identities = identities
+
 	address := s.address() + start
 	if env.JSON() {
 		if err := env.Term.JSON(map[string]string{"address": address}); err != nil {
@@ -79,6 +82,7 @@ func run(ctx context.Context, env *cli.Env, start string, noBrowser bool, identi
 		env.Term.Result("%s", address)
 	}
 	env.Term.Info("do not share this URL. Keep this terminal open to confirm anything that you sign. Press Ctrl-C to stop")
+
 	if !noBrowser {
 		link, remove, err := s.browserLink(runtime.GOOS, address)
 		defer remove()

@@ -13,19 +13,19 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// reopenAfter is how long a connection is kept although it fails.
+// reopenAfter is the minimum time between attempts to reopen a failing connection.
 const reopenAfter = 10 * time.Second
 
-// keyboard is the person at the terminal. They are asked for one thing at a time, so that a yes, a passphrase or a touch
-// goes to what the terminal showed last.
+// keyboard serialises prompts in the terminal, so that a yes, a passphrase or a touch always applies to what the
+// terminal showed last.
 type keyboard struct {
 	sync.Mutex
-	makeSession        func() error // for reads; it may ask for a passphrase or a touch
+	makeSession        func() error // opens a read session; may ask for a passphrase or a touch
 	hasStandingConsent bool         // see standingConsentNote
 }
 
-// newKeyboard returns one whose questions stand until ctx ends. One that was given up earlier would still take the next
-// line that is typed.
+// newKeyboard returns a keyboard whose prompts stay open until ctx ends. A prompt that was abandoned earlier would
+// still swallow the next line of input.
 func newKeyboard(ctx context.Context, env *cli.Env) *keyboard {
 	return &keyboard{makeSession: func() error {
 		c, err := env.With(env.Term).Offline()
@@ -40,20 +40,20 @@ func newKeyboard(ctx context.Context, env *cli.Env) *keyboard {
 
 // connection lends a cli.Connection, which is not safe for concurrent use, to one caller at a time.
 type connection struct {
-	env      *cli.Env // prints into said, and asks nothing
+	env      *cli.Env // writes its output to said, and never prompts
 	terminal *term.Terminal
 	keyboard *keyboard
 	said     transcript
-	fleet    *cache[fleet] // nil: it verifies the hosts itself
+	fleet    *cache[fleet] // if nil, the connection verifies the hosts itself
 
-	turn     chan struct{} // whoever has put something in may use the fields below
+	turn     chan struct{} // a semaphore that guards the fields below
 	c        *cli.Connection
 	failed   bool
 	renewing chan error // nil unless the result of makeSession is awaited
 	renewed  time.Time
 }
 
-// newConnection returns one whose warnings are for the page alone.
+// newConnection returns a connection that collects its warnings for the page instead of printing them.
 func newConnection(env *cli.Env, k *keyboard) *connection {
 	l := &connection{terminal: env.Term, keyboard: k, turn: make(chan struct{}, 1)}
 	l.env = env.With(term.New(io.Discard, &l.said, term.Options{Quiet: true, NoInput: true}))
@@ -61,8 +61,8 @@ func newConnection(env *cli.Env, k *keyboard) *connection {
 	return l
 }
 
-// use calls f with the policy updated, and returns the lines that were printed meanwhile. After a failure it opens the
-// connection anew, as the next command would: a session for reads may have ended, or the ssh-agent may be another.
+// use updates the policy, calls f, and returns the lines that were printed meanwhile. After a failure, a later call
+// reopens the connection, because the read session may have expired or the ssh-agent may have changed.
 func (l *connection) use(ctx context.Context, f func(context.Context, *cli.Connection) error) (said []string, err error) {
 	select {
 	case l.turn <- struct{}{}:
@@ -70,6 +70,7 @@ func (l *connection) use(ctx context.Context, f func(context.Context, *cli.Conne
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+
 	if err := l.renew(ctx); err != nil {
 		return nil, err
 	}
@@ -78,12 +79,14 @@ func (l *connection) use(ctx context.Context, f func(context.Context, *cli.Conne
 			return l.said.take(), err
 		}
 	}
+
 	if err = l.c.Update(ctx); err == nil {
 		_, err = l.c.API(ctx)
 	}
 	if err == nil {
 		err = f(l.withFleet(ctx), l.c)
 	}
+
 	err = cli.Cause(err)
 	l.failed = err != nil && broker.KindOf(err) != broker.Missing && broker.KindOf(err) != broker.Unavailable
 	return l.said.take(), err
@@ -93,7 +96,7 @@ func (l *connection) withFleet(ctx context.Context) context.Context {
 	if l.fleet == nil {
 		return ctx
 	}
-	if last, _ := l.fleet.state(); !last.began.IsZero() && last.period == 0 { // it is small, or could not be read
+	if last, _ := l.fleet.state(); !last.began.IsZero() && last.period == 0 { // the fleet is too small to cache, or could not be read
 		return ctx
 	}
 	return reader.WithHostList(ctx, func(ctx context.Context) (reader.HostList, error) {
@@ -102,7 +105,8 @@ func (l *connection) withFleet(ctx context.Context) context.Context {
 	})
 }
 
-// renew makes a session for reads and drops a connection that failed, unless the terminal has another question.
+// renew opens a new read session after a failure, and discards the failed connection. It does nothing while another
+// prompt is using the terminal.
 func (l *connection) renew(ctx context.Context) error {
 	if l.renewing == nil {
 		if !l.failed || l.env.Now().Sub(l.renewed) < reopenAfter || !l.keyboard.TryLock() {
@@ -116,6 +120,7 @@ func (l *connection) renew(ctx context.Context) error {
 			result <- err
 		}()
 	}
+
 	select {
 	case <-ctx.Done():
 		return broker.Refusef(broker.Unavailable, "", "pim-ssh web may be waiting in its terminal for your "+

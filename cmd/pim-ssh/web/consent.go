@@ -16,31 +16,35 @@ import (
 var standingConsentNote = term.Field{Label: "note", Tone: term.Waiting, Lines: []string{"After a yes, the browser can deny requests " +
 	"and cancel your own access without asking here again, until you stop pim-ssh web."}}
 
-// consentFor returns how an action gets the user's consent. It calls asking before it waits for them. The caller holds
-// the keyboard.
+// consentFor returns the function that gets the user's consent for an action. That function calls asking before it
+// waits for the user. The caller must hold s.keyboard.
 func (s *server) consentFor(id int, c *cli.Connection, onlyGivesUp bool, asking func()) cli.Consent {
 	return func(ctx context.Context, card term.Card, question string) error {
 		touch := onlySecurityKeys(c)
-		onlyGivesUp := onlyGivesUp && !touch // a security key signs nothing untouched
+		onlyGivesUp := onlyGivesUp && !touch // a security key needs a touch every time anyway
 		isAllowed := onlyGivesUp && s.keyboard.hasStandingConsent
 		if onlyGivesUp && !isAllowed {
 			card = card.With([]term.Field{standingConsentNote})
 		}
+
 		s.actions.change(id, func(a *action) {
 			a.Card = card
 			a.Question = question
 			a.Touch = touch
 			a.Agreed = isAllowed
 		})
+
 		if isAllowed {
 			s.env.Term.StderrCard(card)
 			s.env.Term.Warn("%s Yes, as you allowed earlier.", question)
 			return nil
 		}
+
 		asking()
 		if err := s.confirm(ctx, card, question, touch); err != nil {
 			return err
 		}
+
 		if onlyGivesUp {
 			s.keyboard.hasStandingConsent = true
 		}
@@ -49,16 +53,18 @@ func (s *server) consentFor(id int, c *cli.Connection, onlyGivesUp bool, asking 
 	}
 }
 
-// answerWithin is how long after the question a yes counts.
+// answerWithin is how long the user has to confirm a prompt.
 const answerWithin = 10 * time.Minute
 
-// confirm shows the card in the terminal, where no page can change it, and waits for a yes unless a touch will be one.
+// confirm shows the card in the terminal, where no web page can change it, and waits for a yes. If touch is set it
+// returns at once, because touching the security key is the confirmation.
 func (s *server) confirm(ctx context.Context, card term.Card, question string, touch bool) error {
 	if touch {
 		s.env.Term.StderrCard(card)
 		s.env.Term.Warn("%s If so, touch your security key.", question)
 		return nil
 	}
+
 	asked := s.env.Clock()
 	term.DropTypeahead()
 	agreed, err := s.env.Term.Confirm(ctx, card, question)
@@ -84,14 +90,14 @@ func withReason(consent cli.Consent, reason string) cli.Consent {
 	}
 }
 
-// onlySecurityKeys reports whether every key that could sign for the person here needs a touch.
+// onlySecurityKeys reports whether every key that could sign for the user here needs a touch.
 func onlySecurityKeys(c *cli.Connection) bool {
 	if s := c.SignedIn(); s != nil && !(s.Listed && s.Key.SecurityKey()) {
 		return false
 	}
 	listed := c.Policy().People[c.Person()].Keys
 	chosen := cli.Keep(listed, func(k statement.Key) bool { return k.Fingerprint() == c.Settings.Key })
-	if len(chosen) == 0 { // a file, or whichever the ssh-agent holds
+	if len(chosen) == 0 { // the settings name no fingerprint, so any listed key might sign
 		chosen = listed
 	}
 	return len(chosen) > 0 && !slices.ContainsFunc(chosen, func(k statement.Key) bool { return !k.SecurityKey() })

@@ -16,14 +16,14 @@ type fleet struct {
 	reader.HostList
 	at   statement.Time
 	seen []hosts.Host
-	rows []hostRow // those that are not ready come first
+	rows []hostRow // hosts that are not ready come first
 }
 
 type hostRow struct {
 	Name                               statement.HostName
 	Labels, Seen, Mode, Version, Ready string
 	Fresh, IsReady                     bool
-	Tone                               string // the class of Ready
+	Tone                               string // the CSS class for Ready
 	StaleModeAt                        statement.Time
 }
 
@@ -32,6 +32,7 @@ func readFleet(ctx context.Context, c *cli.Connection) (f fleet, err error) {
 	if f.HostList, err = reader.ReadHostList(ctx, c.Client); err == nil {
 		f.seen, err = hosts.SeenIn(ctx, c, f.HostList)
 	}
+
 	var ready []hostRow
 	for _, h := range f.seen {
 		if row := newHostRow(h, c.Clock()); row.IsReady {
@@ -57,7 +58,7 @@ func newHostRow(h hosts.Host, now statement.Time) hostRow {
 	return hostRow{h.Name, cli.Labels(h.Labels), state[0], state[1], state[2], state[3], h.Fresh, h.IsReady(), toneOf(h), h.StaleModeAt()}
 }
 
-// period is 0 for a fleet that is small enough to verify for every page.
+// period returns how long to cache the fleet, or 0 if it is small enough to verify for every page.
 func (f fleet) period() time.Duration {
 	if len(f.seen) <= 200 {
 		return 0
@@ -65,7 +66,8 @@ func (f fleet) period() time.Duration {
 	return time.Minute
 }
 
-// readiness is what the overview and the tabs show of the fleet. They do not wait until a large one is verified.
+// readiness is the summary of the fleet for the overview and the tabs, which do not wait for a large fleet to be
+// verified.
 type readiness struct {
 	at       statement.Time
 	hosts    int
@@ -85,7 +87,7 @@ func (s *server) readReadiness(ctx context.Context, c *cli.Connection) (readines
 	return readiness{f.at, len(f.rows), cli.Keep(f.rows, func(h hostRow) bool { return !h.IsReady }), entries}, err
 }
 
-// toneOf is good only for a host that enforces and has no finding.
+// toneOf returns the CSS class for a host's state. It is "good" only if the host enforces and has no findings.
 func toneOf(h hosts.Host) string {
 	switch {
 	case h.Ready == nil:

@@ -31,10 +31,11 @@ type durationChoice struct {
 	IsChosen     bool
 }
 
-// durationChoices offers the usual durations, the one that was chosen before, and more, up to the longest.
+// durationChoices returns the options of a duration menu: some common values, the chosen value and those in more. It
+// leaves out any above longest.
 func durationChoices(longest statement.Seconds, chosen string, more ...statement.Seconds) (choices []durationChoice) {
 	const minute, hour = 60, 3600
-	before, _ := cli.ParseDuration(chosen) // 0 is not offered
+	before, _ := cli.ParseDuration(chosen) // an error gives 0, which is filtered out below
 	all := append([]statement.Seconds{before, 5 * minute, 15 * minute, 30 * minute, hour, 2 * hour, 4 * hour, 8 * hour, 24 * hour}, more...)
 	slices.Sort(all)
 	for _, d := range slices.Compact(all) {
@@ -45,10 +46,10 @@ func durationChoices(longest statement.Seconds, chosen string, more ...statement
 	return choices
 }
 
-// codeField says whether a form asks for a code of the authenticator app.
+// codeField says whether a form asks for a TOTP code.
 type codeField struct {
 	Wanted bool
-	Fresh  string // for so long an earlier one is enough; may be ""
+	Fresh  string // how long after one code no new code is needed; may be ""
 }
 
 func newCodeField(role policy.Role, factor policy.FactorKind) codeField {

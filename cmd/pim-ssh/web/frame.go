@@ -9,7 +9,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// frame is the header of every page, by the policy that was seen last.
+// frame holds the header that all pages share, based on the latest policy seen.
 type frame struct {
 	person, deployment string
 	tabs               []layout.Tab
@@ -23,7 +23,7 @@ type rights struct {
 	isAuditor, isOperator bool
 }
 
-// setFrame also drops whatever was read under other rights.
+// setFrame updates the page header, and drops all caches if the user's rights have changed.
 func (s *server) setFrame(c *cli.Connection) {
 	doc := c.Policy()
 	user := c.Person()
@@ -44,6 +44,7 @@ func (s *server) setFrame(c *cli.Connection) {
 func (s *server) page(title, tab string) layout.Page {
 	f := s.frame.Load()
 	p := layout.Page{Title: title, Person: f.person, Deployment: f.deployment, Tabs: slices.Clone(f.tabs)}
+
 	ctx, cancel := context.WithTimeout(context.Background(), briefly)
 	defer cancel()
 	var counts map[string]int
@@ -53,6 +54,7 @@ func (s *server) page(title, tab string) layout.Page {
 			counts["hosts"] = ready.value.hosts
 		}
 	}
+
 	for i, t := range p.Tabs {
 		p.Tabs[i].Current, p.Tabs[i].Count = t.Link == tab, counts[t.Link]
 	}

@@ -14,16 +14,16 @@ import (
 // maxForm is the most bytes that a form may have.
 const maxForm = 128 << 10
 
-// guard lets a request through only if it names this server's own address, has the secret, and, unless it only reads,
-// comes from one of these pages. The secret is the first part of the path and no cookie, because a browser sends a
-// cookie to every port of a host.
+// guard requires every request to have this server's address as its Host, and to contain the secret. Requests other
+// than reads must also be same-origin. The secret is the first path segment instead of a cookie, because browsers send
+// cookies to every port of a host.
 func (s *server) guard(next http.Handler) http.Handler {
 	next = http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(http.StripPrefix("/"+s.secret, next), maxForm))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		layout.Headers(w.Header())
 		secret, _, under := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
-		case r.Host != s.at.String(): // a foreign name that resolves to 127.0.0.1
+		case r.Host != s.at.String(): // blocks DNS rebinding
 			http.Error(w, "Open the URL that pim-ssh web printed, using 127.0.0.1 as the host.", http.StatusMisdirectedRequest)
 		case s.useTicket(r):
 			http.Redirect(w, r, s.ticket.target, http.StatusSeeOther)

@@ -33,6 +33,7 @@ func (s *server) readHistory(ctx context.Context, c *cli.Connection, query url.V
 	if err != nil {
 		return content{}, err
 	}
+
 	p := historyPage{Notes: past.Notes, MayRequest: notAsker(c) == ""}
 	ended := []ownRow(nil)
 	for _, e := range all {
@@ -48,6 +49,7 @@ func (s *server) readHistory(ctx context.Context, c *cli.Connection, query url.V
 		}
 		p.Open = append(p.Open, row)
 	}
+
 	p.Ended = layout.NewList("history", query, ended, ownRow.SearchText, []layout.Facet[ownRow]{
 		{Name: "role", Label: "Role", Of: func(r ownRow) string { return string(r.Role) }},
 		{Name: "status", Label: "Status", Of: func(r ownRow) string { return r.Status.Label() }},

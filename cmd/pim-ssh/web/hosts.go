@@ -21,6 +21,7 @@ func (s *server) readHosts(ctx context.Context, c *cli.Connection, query url.Val
 	}
 	hosts.WarnOfTrouble(c, f.seen)
 	hosts.WarnOfEntries(c, hosts.EntriesOrWarn(ctx, c))
+
 	var facets []layout.Facet[hostRow]
 	if c.Oversees() {
 		states := map[bool]string{true: "ready", false: "not ready"}
@@ -35,6 +36,7 @@ func (s *server) readHosts(ctx context.Context, c *cli.Connection, query url.Val
 			return selector.Selects(h.Name, f.Verified[h.Name].Token.Labels)
 		}))
 	}
+
 	list := layout.NewList("hosts", query, f.rows, func(h hostRow) string {
 		return strings.Join([]string{string(h.Name), h.Labels, h.Version, h.Ready}, " ")
 	}, facets...)
@@ -59,6 +61,7 @@ func (s *server) readHost(ctx context.Context, c *cli.Connection, query url.Valu
 	if err != nil {
 		return content{}, cli.Usage("", "%v", err)
 	}
+
 	f, err := s.fleet.get(ctx, c)
 	if err != nil {
 		return content{}, err
@@ -72,11 +75,12 @@ func (s *server) readHost(ctx context.Context, c *cli.Connection, query url.Valu
 	}
 	hosts.WarnOfCeilings(c, h)
 	hosts.WarnOfSignedOnly(c, h)
+
 	doc := c.Policy()
 	p := hostPage{Host: h, Row: newHostRow(h, c.Clock()), Oversees: c.Oversees()}
 	facts := h.Facts(c.Clock())
 	p.Facts = facts[1 : len(facts)-1]
-	p.Folded = facts[len(facts)-1:] // the first is its name, and the last its keys
+	p.Folded = facts[len(facts)-1:] // facts starts with the host's name and ends with its keys
 	p.Roles = rolesWhere(doc, func(role statement.RoleName) bool { return doc.Roles[role].Hosts.Selects(name, h.Labels) })
 	p.Related, err = s.readRelated(ctx, c, subject{"host", string(name),
 		func(r requestview.Summary) bool { return coversHost(doc, r, name, h.Labels) },

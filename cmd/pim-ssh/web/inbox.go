@@ -10,7 +10,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// approves reports whether the person decides about any role.
+// approves reports whether the user is an approver of any role.
 func approves(c *cli.Connection) bool {
 	for role := range c.Policy().Roles {
 		if requests.Approves(c.Policy(), c.Person(), role) {

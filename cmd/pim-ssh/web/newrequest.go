@@ -50,7 +50,7 @@ func (o roleOffer) searchText() string {
 	return string(o.Name) + " " + o.Role.Description + " " + o.What
 }
 
-// maxTicks is how many hosts the form offers at once. The others are found by a search.
+// maxTicks is how many host checkboxes the form shows. The user finds other hosts by searching.
 const maxTicks = 24
 
 // askPage is the form for one role.
@@ -60,10 +60,10 @@ type askPage struct {
 	Facts     []term.Field
 	Approvers []string
 
-	Hosts, Matches int // that the user may request, and those of them that match the search
+	Hosts, Matches int // how many hosts the user may request, and how many of those match the search
 	Ticks          []tick
 	Typed          url.Values
-	Labels         string // typed in place of hosts
+	Labels         string // labels that the user entered instead of host names
 }
 
 type tick struct {
@@ -77,13 +77,14 @@ func (p askPage) HasSearch() bool { return p.Hosts > maxTicks }
 func (s *server) readAsk(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	name := statement.RoleName(query.Get("role"))
 	if name == "" {
-		s.fleet.peek() // the next page needs it
+		s.fleet.peek() // start loading the hosts for the next page
 		var offers []roleOffer
 		for _, name := range inOrderOfUse(c, eligibleRoles(c)) {
 			offers = append(offers, newRoleOffer(c, name))
 		}
 		return content{"Request a role", "offers", layout.NewList("ask", query, offers, roleOffer.searchText)}, nil
 	}
+
 	if err := requests.CheckEligible(c, name); err != nil {
 		return content{}, err
 	}
@@ -92,6 +93,7 @@ func (s *server) readAsk(ctx context.Context, c *cli.Connection, query url.Value
 		return content{}, err
 	}
 	requests.WarnOfEligibilityEnd(c, name)
+
 	p := askPage{roleOffer: newRoleOffer(c, name), Typed: query, Approvers: requestview.WhoIsAsked(c.Policy(), name, c.Person(), c.Clock())}
 	p.Terms = newTermsForm(p.Role, query)
 	p.Facts = givesFields(p.Role)
@@ -99,13 +101,14 @@ func (s *server) readAsk(ctx context.Context, c *cli.Connection, query url.Value
 	return content{"Request " + string(name), "ask", p}, nil
 }
 
-// offerHosts gives a box to each host that was chosen before, and to the first that match the search.
+// offerHosts adds a checkbox for each host that is already selected, and for the first maxTicks search results.
 func (p *askPage) offerHosts(eligible []statement.HostName, enrolled map[statement.HostName]client.Host) {
 	chosen := map[string]bool{}
 	search := strings.ToLower(strings.TrimSpace(p.Typed.Get("q")))
 	for _, word := range hostWords(p.Typed) {
 		chosen[word] = true
 	}
+
 	p.Hosts = len(eligible)
 	for _, host := range eligible {
 		name := string(host)
@@ -143,17 +146,19 @@ func (s *server) extend(ctx context.Context, c *cli.Connection, fields url.Value
 	return s.submit(ctx, c, requests.Wish{Extends: string(r.GrantID())}, fields, consent)
 }
 
-// submit completes a request with the fields of a termsForm.
+// submit fills in w from the fields of a termsForm, and submits the request.
 func (s *server) submit(ctx context.Context, c *cli.Connection, w requests.Wish, fields url.Values, consent cli.Consent) (link, error) {
 	if err := statement.CheckText(fields.Get("ticket"), statement.MaxTicket); err != nil {
 		return link{}, cli.Usage("", "invalid ticket: %v", err)
 	}
+
 	typed := func(name string) string { return strings.TrimSpace(fields.Get(name)) }
 	w.Duration, w.Reason, w.Ticket, w.Code = typed("for"), typed("why"), typed("ticket"), typed("totp")
 	r, err := requests.Ask(ctx, c, w, consent)
 	if err != nil {
 		return link{}, err
 	}
+
 	select {
 	case s.asked <- struct{}{}:
 	default:

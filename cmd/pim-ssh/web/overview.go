@@ -19,7 +19,7 @@ import (
 
 // overviewPage answers "is everything all right?".
 type overviewPage struct {
-	At              statement.Time // of the oldest part
+	At              statement.Time // when the oldest data on the page was read
 	Concerns        []link         // what needs attention, the most urgent first
 	IsUrgent        bool
 	Unchecked       map[string]string
@@ -32,7 +32,7 @@ type overviewPage struct {
 	Sees            string
 	MayRequest      bool
 
-	Missing int             // essential checks
+	Missing int             // the number of essential doctor checks that fail
 	Awaited map[string]bool // the slow parts that are still being read
 }
 
@@ -41,10 +41,12 @@ func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Valu
 	if err != nil {
 		return content{}, err
 	}
+
 	p := overviewPage{At: now.At, Unchecked: maps.Clone(now.Unchecked), Sees: visibleGrants(c), MayRequest: notAsker(c) == "",
 		Waiting: fewOf(now.Waiting.Summaries, "inbox"), Grants: fewOf(activeByRisk(now.Grants.Summaries), "access"),
 		Unconfirmed: fewOf(now.Unconfirmed, "access"), Policy: fewOf(now.Inbox.Policy, "inbox"), Unread: now.Inbox.Unread,
 		Awaited: map[string]bool{}}
+
 	ctx, cancel := context.WithTimeout(ctx, briefly)
 	defer cancel()
 	var ready readiness
@@ -53,13 +55,15 @@ func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Valu
 		p.Missing = slowPart(ctx, c, &p, "the set-up", s.doctor)
 		hosts.WarnOfEntries(c, ready.entries)
 	}
+
 	p.NotReady = fewOf(ready.notReady, "hosts?state=not+ready")
 	p.At = min(p.At, cmp.Or(ready.at, p.At))
 	p.addConcerns(c, now, ready)
 	return content{"Overview", "overview", p}, nil
 }
 
-// slowPart returns the zero value, and notes why, if the part has failed or is not there when ctx ends.
+// slowPart returns a cached part of the overview. If the read failed, or is not done when ctx ends, it notes that in p
+// and returns the zero value.
 func slowPart[T any](ctx context.Context, c *cli.Connection, p *overviewPage, name string, k *cache[T]) (none T) {
 	switch r, isRecent := k.peekUntil(ctx); {
 	case !isRecent:
@@ -79,10 +83,12 @@ func (p *overviewPage) addConcerns(c *cli.Connection, now situation, ready readi
 			p.Concerns = append(p.Concerns, link{cli.Count(n, noun) + rest, to})
 		}
 	}
+
 	critical := cli.Keep(now.Alerts, func(a alertRow) bool { return a.Severity == policy.Critical })
 	p.Critical = fewOf(groupAlerts(critical), "alerts?severity=critical")
 	skipped := now.Grants.Skipped + now.Waiting.Skipped
 	p.IsUrgent = len(critical)+skipped+len(ready.entries) > 0
+
 	concern(len(critical), "critical alert", "", p.Critical.Link)
 	concern(skipped, "request", " that failed verification", "#notes")
 	concern(len(ready.entries), "break-glass or console session", " not reviewed", "#notes")

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// peerUID returns the uid under which the kernel lists the other end of a connection, or "". It lists none for a browser
-// outside a virtual machine.
+// peerUID returns the UID that owns the other end of a local connection. It returns "" if the kernel does not list the
+// socket, as for a browser outside this virtual machine.
 func peerUID(from, to *net.TCPAddr) string {
 	owner := socketOwner("/proc/net/tcp", procAddress(from.IP.To4(), from.Port), procAddress(to.IP.To4(), to.Port))
 	if owner == "" {
@@ -37,7 +37,7 @@ func socketOwner(table, local, remote string) string {
 	return ""
 }
 
-// procAddress writes an address as those tables do.
+// procAddress formats an address as in /proc/net/tcp and tcp6.
 func procAddress(ip net.IP, port int) string {
 	var words strings.Builder
 	for ; len(ip) > 0; ip = ip[4:] {

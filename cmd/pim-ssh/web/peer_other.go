@@ -4,5 +4,5 @@ package web
 
 import "net"
 
-// peerUID cannot tell here, so the secret alone keeps other accounts out.
+// peerUID is not supported on this system, so only the secret URL keeps other accounts out.
 func peerUID(_, _ *net.TCPAddr) string { return "" }

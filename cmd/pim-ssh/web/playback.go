@@ -39,17 +39,18 @@ func (recordingView) Clock(d time.Duration) string {
 	return fmt.Sprintf("%d:%02d:%02d", int(d.Hours()), int(d.Minutes())%60, int(d.Seconds())%60)
 }
 
-// IsFault reports whether a line of the verdict is one.
+// IsFault reports whether a line of the verification result describes a fault.
 func (recordingView) IsFault(remark string) bool { return strings.HasPrefix(remark, "FAULT") }
 
-// readRecordings verifies a grant's recordings and lists them, or verifies one and shows it. Nothing is kept between two
-// pages, so each has the verdict on what it shows.
+// readRecordings verifies and lists a grant's recordings, or verifies and shows one of them. Nothing is cached, so the
+// verification result always applies to the data on the page.
 func (a *auditViews) readRecordings(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	s, err := openAccess(ctx, c, query)
 	if err != nil {
 		return content{}, err
 	}
-	from, _ := strconv.ParseUint(query.Get("at"), 10, 40) // milliseconds; what is no number is the beginning
+
+	from, _ := strconv.ParseUint(query.Get("at"), 10, 40) // in milliseconds; an invalid value means the start
 	p := playbackPage{ID: s.ID, Search: strings.TrimSpace(query.Get("search")), HasKey: len(a.identities) > 0,
 		Recording: statement.RecordingID(query.Get("recording")), From: time.Duration(from) * time.Millisecond}
 	p.Page, err = play.Read(ctx, s, play.Excerpt{Identities: a.identities, Recording: p.Recording, From: p.From,
@@ -57,6 +58,7 @@ func (a *auditViews) readRecordings(ctx context.Context, c *cli.Connection, quer
 	if err != nil {
 		return content{}, err
 	}
+
 	p.recordingView = newRecordingView(p.Verdict)
 	if p.Recording == "" {
 		return content{"Recordings", "recordings", p}, nil

@@ -24,7 +24,7 @@ type related struct {
 
 // subject is a user, a role or a host.
 type subject struct {
-	field, name string // in the filters of lists
+	field, name string // the query parameter and value that filter a list by this subject
 	concerns    func(requestview.Summary) bool
 	isAbout     func(alertRow) bool
 }
@@ -36,6 +36,7 @@ func (s *server) readRelated(ctx context.Context, c *cli.Connection, of subject)
 			c.Term.Warn("cannot check %s: %s", part, why)
 		}
 	}
+
 	filter := url.Values{of.field: {of.name}}.Encode()
 	r := related{At: now.At, Waiting: fewOf(cli.Keep(now.Waiting.Summaries, of.concerns), "inbox?"+filter),
 		Grants: fewOf(cli.Keep(now.Grants.Summaries, of.concerns), "access?"+filter),
@@ -47,6 +48,7 @@ func (s *server) readRelated(ctx context.Context, c *cli.Connection, of subject)
 		}
 		return of.concerns(ended)
 	})
+
 	if c.Policy().Auditor(c.Person()) {
 		r.AuditLog = "record?" + filter
 	}
@@ -58,7 +60,7 @@ func coversHost(doc *policy.Document, s requestview.Summary, name statement.Host
 	return broker.Selects(broker.Grant{Hosts: s.Hosts, Labels: s.Labels, Reach: doc.Roles[s.Role].Hosts}, name, labels)
 }
 
-// newSummaryList is layout.NewSummaryList, with a filter for the host that a link from its page names.
+// newSummaryList is layout.NewSummaryList, plus the host filter that links from a host's page use.
 func newSummaryList(ctx context.Context, c *cli.Connection, path string, query url.Values,
 	all []requestview.Summary) (layout.List[requestview.Summary], error) {
 	name := statement.HostName(query.Get("host"))

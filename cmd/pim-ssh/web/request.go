@@ -16,7 +16,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// requestPage is one request or grant, with what the person can do about it.
+// requestPage is one request or grant, with the actions that the user can take.
 type requestPage struct {
 	requestview.Page
 	Shown string // see shownAs
@@ -24,8 +24,8 @@ type requestPage struct {
 
 	Decide      bool
 	Cannot      string           // why somebody else's pending request cannot be decided
-	Durations   []durationChoice // shorter ones
-	Narrow      bool             // it may be for several hosts
+	Durations   []durationChoice // shorter durations that an approver can choose
+	Narrow      bool             // the approver can narrow the request to fewer hosts
 	NeedsReason bool
 	Code        codeField
 
@@ -37,7 +37,8 @@ type requestPage struct {
 	IsAuditor bool
 }
 
-// shownAs names all that a card rests on: the signed request, and the policy, which says what its role gives.
+// shownAs returns the hashes of the request and the policy, which together determine what the page shows. Forms send
+// the value back, so that findShown can detect a change.
 func shownAs(c *cli.Connection, r client.Request) string {
 	return r.Hash.String() + " " + c.Chain().Ref().Hash.String()
 }
@@ -54,11 +55,13 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 	if err != nil {
 		return content{}, err
 	}
+
 	role := c.Policy().Roles[r.Role]
 	related := requests.ReadRelated(ctx, c, r.Dossier.Stem())
 	current := related.Current(r, c.Clock())
 	p := requestPage{Page: requests.Page(ctx, c, r, related), Shown: shownAs(c, r), Typed: query, End: requests.HowToEnd(c, current),
 		IsAuditor: c.Policy().Auditor(c.Person())}
+
 	hasPendingExtension := false
 	for _, other := range related.Open(c.Clock()) {
 		hasPendingExtension = hasPendingExtension || other.Grant == nil
@@ -66,6 +69,7 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 			p.Extension = append(p.Extension, requestview.Summarise(c, other))
 		}
 	}
+
 	switch {
 	case c.Owns(r):
 		collectCertificate(ctx, c, r)
@@ -78,7 +82,7 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 		err := requests.CheckMayDecide(c, r)
 		if err == nil {
 			p.Decide = true
-			p.End = "" // Deny does that
+			p.End = "" // the Deny button already ends the request
 		} else {
 			p.Cannot = err.Error()
 		}
@@ -105,7 +109,8 @@ func againLink(c *cli.Connection, r client.Request) string {
 		"for": {cli.Duration(r.Duration)}, "why": {r.Reason}, "ticket": {r.Ticket}}.Encode()
 }
 
-// findShown returns the request that a form was shown with, or refuses.
+// findShown returns the request that a form refers to. It fails if the request or policy changed after the page was
+// loaded.
 func findShown(ctx context.Context, c *cli.Connection, fields url.Values) (client.Request, error) {
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return client.Request{}, err
@@ -123,6 +128,7 @@ func decide(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	if err != nil {
 		return link{}, err
 	}
+
 	choice := requests.Choice{Verdict: statement.Verdict(fields.Get("verdict")), Reason: fields.Get("why")}
 	switch choice.Verdict {
 	case statement.Approve:
@@ -133,9 +139,11 @@ func decide(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	default:
 		return link{}, cli.Usage("", "choose Approve or Deny")
 	}
+
 	if err := requests.Decide(ctx, c, r, choice, withReason(consent, choice.Reason)); err != nil {
 		return link{}, err
 	}
+
 	next := link{"Back to Inbox", "inbox"}
 	r, err = c.Find(ctx, string(r.ID()))
 	if err != nil || r.State(c.Clock()) == api.Pending {
@@ -160,6 +168,7 @@ func end(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.
 	if err != nil {
 		return link{}, err
 	}
+
 	r = requests.ReadRelated(ctx, c, r.Dossier.Stem()).Current(r, c.Clock())
 	if how == "" || how != requests.HowToEnd(c, r) {
 		return link{}, broker.Refusef(broker.Conflict, "", "you cannot %.10s %s: it is %s", how, r.ID(),
@@ -172,7 +181,8 @@ func isDenial(fields url.Values) bool {
 	return statement.Verdict(fields.Get("verdict")) == statement.Deny
 }
 
-// endsOwnAccess relies on end, which refuses these two for another user's request.
+// endsOwnAccess reports whether the form withdraws a request or returns a grant. It need not check the owner, because
+// end refuses both for another user's request.
 func endsOwnAccess(fields url.Values) bool {
 	how := statement.How(fields.Get("how"))
 	return how == statement.Withdraw || how == statement.Return

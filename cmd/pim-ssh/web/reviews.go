@@ -27,7 +27,7 @@ func notReviewer(c *cli.Connection) string {
 
 func readReviews(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	items, err := requests.ReviewItems(ctx, c)
-	if err != nil && len(items) > 0 { // these can still be reviewed
+	if err != nil && len(items) > 0 { // show the items that could be listed
 		c.Term.Warn("cannot list all reviews: %s", err)
 		err = nil
 	}
@@ -35,14 +35,14 @@ func readReviews(ctx context.Context, c *cli.Connection, query url.Values) (cont
 	return content{layout.Counted("Reviews", len(items)), "reviews", list}, err
 }
 
-// reviewed is a grant or an entry to a host that waits for a review.
+// reviewed is a grant, or a break-glass or console session, that is waiting for review.
 type reviewed struct {
 	card  term.Card
-	shown string // names the reports behind the card; "" for a grant
+	shown string // a hash of the host reports on the card; "" for a grant
 	sign  func(why string) error
 }
 
-// findReviewed takes a grant's whole id, or an entry's Key.
+// findReviewed looks up an item to review by its full grant ID, or by its hosts.Entry.Key.
 func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, error) {
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		card, err := requests.ReviewCard(ctx, c, stem)
@@ -74,10 +74,11 @@ func readReview(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		return content{}, err
 	}
+
 	p := reviewPage{Card: found.card, Shown: found.shown, Typed: query}
 	if found.shown == "" {
 		reports := reader.NewReports(c.Client).OfID(broker.Stem(client.BareID(query.Get("id"))).Grant())
-		if r, err := c.Find(ctx, query.Get("id")); err == nil { // else the card says what is known
+		if r, err := c.Find(ctx, query.Get("id")); err == nil { // on error, show only the card
 			p.Grant = new(requests.Page(ctx, c, r, requests.ReadRelated(ctx, c, r.Dossier.Stem())))
 			reports = reports.Of(r)
 		}
@@ -93,6 +94,7 @@ func review(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	if why == "" {
 		return link{}, cli.Usage("", "describe what you found; it is saved in the audit log")
 	}
+
 	found, err := findReviewed(ctx, c, fields.Get("id"))
 	if err != nil {
 		return link{}, err
@@ -101,6 +103,7 @@ func review(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 		return link{}, broker.Refusef(broker.Conflict, "", "nothing was signed: the sessions under review changed "+
 			"after the page was loaded; review them again")
 	}
+
 	if err := withReason(consent, why)(ctx, found.card, "close this review?"); err != nil {
 		return link{}, err
 	}

@@ -35,7 +35,7 @@ func inOrderOfUse(c *cli.Connection, names []statement.RoleName) []statement.Rol
 type roleRow struct {
 	roleOffer
 	Hosts      string
-	Eligible   members // now or later
+	Eligible   members // includes eligibility that starts later
 	MayRequest bool
 }
 
@@ -106,6 +106,7 @@ func (s *server) readRole(ctx context.Context, c *cli.Connection, query url.Valu
 	if !known {
 		return content{}, cli.Missing("pim-ssh policy log", "The current policy has no role %.80s.", name)
 	}
+
 	p := rolePage{roleRow: newRoleRow(c, name), Approvers: membersOf(doc, role.ApproverNames()), YAML: policyfile.RoleLines(role)}
 	p.Facts = append(givesFields(role), []term.Field{
 		term.NewField("maximum", p.Longest),

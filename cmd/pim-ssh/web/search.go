@@ -29,10 +29,12 @@ func (a *auditViews) readSearch(ctx context.Context, c *cli.Connection, query ur
 	if p.Text == "" || !p.HasKey {
 		return shown, nil
 	}
+
 	p.Complete = completeLink("search", query)
 	if p.Complete != "" {
 		return shown, nil
 	}
+
 	s, err := p.Filter.open(ctx, c)
 	if err == nil {
 		p.Matches, err = play.Search(ctx, s, a.identities, p.Text)

@@ -41,7 +41,8 @@ type server struct {
 	dropCaches []func()
 }
 
-// newServer asks for a touch or a passphrase for reads before the browser opens.
+// newServer creates the server. It opens the read session first, so that any prompt for a touch or passphrase comes
+// before the browser opens.
 func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret string) (*server, error) {
 	k := newKeyboard(ctx, env)
 	if err := k.makeSession(); err != nil {
@@ -52,6 +53,7 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 		return nil, err
 	}
 	defer c.Close()
+
 	statement.GrowCache(50_000) // the pages of a large fleet verify the same enrolments and reports
 	s := &server{env: env, at: at, secret: secret, keyboard: k}
 	s.fleet = newCache(ctx, s, readFleet, fleet.period) // first, because every other connection uses it
@@ -59,6 +61,7 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 	s.readiness = newCache(ctx, s, s.readReadiness, every[readiness](10*time.Second))
 	s.past = newCache(ctx, s, requests.ReadPast, every[requests.Past](5*time.Minute))
 	s.doctor = newCache(ctx, s, readDoctor, every[int](time.Minute))
+
 	s.reader, s.audit = s.newReader(), &auditViews{reader: s.newReader(), player: s.newReader()}
 	s.actions.byID = map[int]action{}
 	s.asked = make(chan struct{}, 1)
@@ -74,16 +77,17 @@ func (s *server) newReader() *connection {
 
 func (s *server) address() string { return "http://" + s.at.String() + "/" + s.secret + "/" }
 
-// routes returns the pages. What forms start ends with ctx.
+// routes returns the handler for all pages and forms. Cancelling ctx stops the actions that forms have started.
 func (s *server) routes(ctx context.Context) http.Handler {
 	mux := http.NewServeMux()
 	layout.Assets(mux)
-	static, _ := files.ReadDir("static") // it is embedded
+	static, _ := files.ReadDir("static") // embedded, so this cannot fail
 	for _, file := range static {
 		mux.HandleFunc("GET /"+file.Name(), func(w http.ResponseWriter, r *http.Request) {
 			http.ServeFileFS(w, r, files, "static/"+file.Name())
 		})
 	}
+
 	for _, v := range s.views() {
 		mux.HandleFunc("GET /"+v.path, func(w http.ResponseWriter, r *http.Request) { s.show(w, r, v) })
 	}
@@ -91,19 +95,21 @@ func (s *server) routes(ctx context.Context) http.Handler {
 	for _, f := range s.forms() {
 		mux.HandleFunc("POST /"+f.path, func(w http.ResponseWriter, r *http.Request) { s.post(ctx, w, r, f) })
 	}
+
 	mux.HandleFunc("GET /action", s.showAction)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, s.frame.Load().tabs[0].Link) })
 	mux.HandleFunc("GET /", s.showNotFound)
 	return mux
 }
 
-// redirect leads to a page beside this one. http.Redirect would resolve it against a path without the secret.
+// redirect sends a relative redirect. http.Redirect would make it absolute, using the path from which the secret was
+// stripped.
 func redirect(w http.ResponseWriter, link string) {
 	w.Header().Set("Location", link)
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-// showNotFound also answers for a deeper path, where relative links would not work.
+// showNotFound sends the 404 page. It sets Root because relative links would break under a nested path.
 func (s *server) showNotFound(w http.ResponseWriter, _ *http.Request) {
 	p := s.page("Page not found", "")
 	p.Root = "/" + s.secret + "/"

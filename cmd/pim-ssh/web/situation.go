@@ -30,6 +30,7 @@ func readSituation(ctx context.Context, c *cli.Connection) (now situation, err e
 		return now, err
 	}
 	now.Waiting = now.Inbox.Requests(c)
+
 	note := func(part string, err error) {
 		if err != nil {
 			now.Unchecked[part] = cli.Cause(err).Error()
@@ -44,7 +45,7 @@ func readSituation(ctx context.Context, c *cli.Connection) (now situation, err e
 	return now, nil
 }
 
-// tabCounts is by the paths of the views.
+// tabCounts returns the number to show on each tab, keyed by the view's path.
 func (now situation) tabCounts() map[string]int {
 	return map[string]int{"inbox": len(now.Waiting.Summaries) + len(now.Inbox.Policy) + now.Inbox.DueReviews(),
 		"access": len(now.Grants.Summaries), "alerts": len(now.Alerts)}

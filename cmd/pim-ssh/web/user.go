@@ -15,7 +15,8 @@ type userPage struct {
 	Related related
 }
 
-// readUser also shows users whom the policy does not list: links from alerts and the audit log lead to them.
+// readUser shows a user's page, even if the policy does not list them, since alerts and the audit log link to such
+// users.
 func (s *server) readUser(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	name, err := statement.ParseAnyPerson(query.Get("name"))
 	if err != nil {

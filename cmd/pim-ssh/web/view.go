@@ -22,25 +22,25 @@ const readTimeout = 30 * time.Second
 
 // view is one kind of page.
 type view struct {
-	path  string // one word
-	tab   string // its name in the navigation; "": it has none
-	under string // without a tab: the path of the one that it belongs to
+	path  string // a single path segment
+	tab   string // the label of the view's tab; "" if it has no tab
+	under string // for a view without a tab, the path of the tab to highlight
 
-	// refusal returns the sentence for a person whose rights do not give this view, and "" for the others. nil: it is
-	// for everybody.
+	// refusal returns a message if the user may not see this view, and otherwise "". If it is nil, everyone may.
 	refusal func(*cli.Connection) string
 
-	// read has the connection to itself, with the policy updated. What it warns of stands above the body.
+	// read loads the content. It has exclusive use of c, whose policy is up to date. Its warnings appear above the page
+	// body.
 	read func(ctx context.Context, c *cli.Connection, query url.Values) (content, error)
 
-	reader          *connection   // for a slow view, so that it holds up no other; nil: the server's
+	reader          *connection   // a separate connection for a slow view; nil means server.reader
 	hasHeading      bool          // its template has the h1
-	still           bool          // it does not update by itself
-	timeout         time.Duration // in place of readTimeout; such a view also ends when the browser leaves
+	still           bool          // the page does not refresh automatically
+	timeout         time.Duration // overrides readTimeout; if set, a browser disconnect also cancels the read
 	styles, scripts []string      // files in static
 }
 
-// content is what a view shows. Rows that come and go need an id, by which live.js follows them.
+// content is what a view shows. Rows that can appear or disappear need an HTML id, so that live.js can track them.
 type content struct {
 	title    string
 	template string
@@ -64,6 +64,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, broker.Refusef(broker.Unavailable, "", "no response within %s", timeout))
 	defer cancel()
+
 	var shown content
 	var body template.HTML
 	status := http.StatusOK
@@ -78,6 +79,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 		body, err = layout.Render(templates, shown.template, shown.data)
 		return err
 	})
+
 	if to, isMoved := errors.AsType[movedTo](err); isMoved {
 		redirect(w, string(to))
 		return
@@ -85,6 +87,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	if broker.KindOf(err) == broker.Missing {
 		shown.title = "Not found"
 	}
+
 	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this page"), cmp.Or(v.under, v.path))
 	p.Body = body
 	p.Notes = someOf(notes)
@@ -104,13 +107,14 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	if !v.still {
 		p.Scripts = append(slices.Clip(p.Scripts), "live.js")
 	}
+
 	s.write(w, status, p)
 }
 
 // commandElement matches the commands that a page tells the user to run. What users wrote is never in such an element.
 var commandElement = text.LazyRegexp(`<code>pim-ssh [^<]*`)
 
-// write sends a page whose commands name the profile.
+// write sends a page, after adding the current profile to the commands that it suggests.
 func (s *server) write(w http.ResponseWriter, status int, p layout.Page) {
 	p.Body = template.HTML(commandElement().ReplaceAllStringFunc(string(p.Body), s.env.InProfile))
 	if p.Problem != nil {
@@ -119,7 +123,7 @@ func (s *server) write(w http.ResponseWriter, status int, p layout.Page) {
 	layout.Write(w, status, p)
 }
 
-// movedTo is how a view says that another one has what was asked for.
+// movedTo is the error that a view returns to redirect to another view.
 type movedTo string
 
 func (m movedTo) Error() string { return "see " + string(m) }

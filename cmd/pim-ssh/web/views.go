@@ -2,8 +2,7 @@ package web
 
 import "slices"
 
-// views returns every view, those with a tab in the order of the navigation. The first that a person may see is where
-// they start.
+// views returns all views, with the tabs in navigation order. A user starts on the first tab that they may see.
 func (s *server) views() []view {
 	return slices.Concat([]view{
 		{path: "overview", tab: "Overview", read: s.readOverview, styles: []string{"overview.css"}},

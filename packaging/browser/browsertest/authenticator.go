@@ -7,7 +7,7 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 )
 
-// An Authenticator is a phone's own, in one tab. Its owner agrees to every prompt.
+// An Authenticator simulates a phone's built-in WebAuthn authenticator in one tab. It accepts every prompt.
 type Authenticator struct {
 	tab *Tab
 	id  webauthn.AuthenticatorID

@@ -1,8 +1,8 @@
 //go:build browser
 
-// Package browsertest drives Debian's Chromium for tests: tabs that are typed in and pictured, and a virtual
-// authenticator. The browser resolves only loopback and the names that a test gives it. Read chromium.go first, then
-// tab.go. Every method fails the test on an error, and waits for a condition, never for a time.
+// Package browsertest drives Debian's Chromium for tests, with keyboard input, screenshots and a virtual WebAuthn
+// authenticator. The browser resolves only loopback and the names that a test gives it. Every method fails the test on
+// an error, and waits for a condition instead of a fixed time. Read chromium.go first, then tab.go.
 package browsertest
 
 import (
@@ -39,10 +39,10 @@ func Start(t testing.TB, names ...Name) *Browser {
 	return start(t, names)
 }
 
-// StartAs is Start under another uid, on the network of a process, such as one of a lab's machine. It needs root.
+// StartAs is like Start, but runs as uid in the network namespace of pid, such as a lab machine's. It needs root.
 func StartAs(t testing.TB, uid, pid int, names ...Name) *Browser {
 	t.Helper()
-	home, err := os.MkdirTemp("", "chromium-") // others cannot enter t.TempDir
+	home, err := os.MkdirTemp("", "chromium-") // t.TempDir is not accessible to other UIDs
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,6 +50,7 @@ func StartAs(t testing.TB, uid, pid int, names ...Name) *Browser {
 	if err := os.Chown(home, uid, uid); err != nil {
 		t.Fatal(err)
 	}
+
 	id := strconv.Itoa(uid)
 	return start(t, names, chromedp.UserDataDir(home), chromedp.Env("HOME="+home, "TMPDIR="+home), chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
 		cmd.Path = "/usr/bin/nsenter"
@@ -62,12 +63,14 @@ func start(t testing.TB, names []Name, more ...chromedp.ExecAllocatorOption) *Br
 	if _, err := os.Stat(program); err != nil {
 		t.Fatalf("%v: install Debian's package chromium", err)
 	}
+
 	var rules []string
 	for _, n := range names {
 		rules = append(rules, "MAP "+n.Host+" "+n.Address)
 	}
 	rules = append(rules, "MAP *.test 127.0.0.1", "MAP *.localhost 127.0.0.1", "MAP * ~NOTFOUND",
 		"EXCLUDE localhost", "EXCLUDE 127.0.0.1", "EXCLUDE ::1")
+
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(
 		slices.Concat(chromedp.DefaultExecAllocatorOptions[:], more),
 		chromedp.ExecPath(program), chromedp.StartTimeout(patience), chromedp.DisableGPU, chromedp.IgnoreCertErrors,
@@ -83,6 +86,7 @@ func start(t testing.TB, names []Name, more ...chromedp.ExecAllocatorOption) *Br
 			"OptimizationHints,AutofillServerCommunication,NetworkTimeServiceQuerying"),
 	)...)
 	t.Cleanup(stop)
+
 	first, closeBrowser := chromedp.NewContext(allocator)
 	t.Cleanup(closeBrowser)
 	if err := chromedp.Do(first); err != nil {

@@ -33,7 +33,7 @@ type Tab struct {
 	step  func() (context.Context, context.CancelFunc)
 	width int
 
-	mu       sync.Mutex // held briefly by the goroutine that reads events, and by those who take the two lists
+	mu       sync.Mutex // guards problems and fetched
 	problems []string
 	fetched  []string
 }
@@ -224,7 +224,8 @@ func (tab *Tab) WaitText(text string) {
 // Picture writes the top of the page, at most 1600 pixels of it, to a PNG file.
 func (tab *Tab) Picture(file string) {
 	tab.t.Helper()
-	// The window grows, because a page may draw only what is in it, and keeps its foot at the window's end.
+	// Enlarge the window first, because a page may render only the visible part, and its footer sticks to the bottom of
+	// the window.
 	tab.setWindow(min(1600, Eval[int64](tab, "document.documentElement.scrollHeight")))
 	defer tab.setWindow(tab.height())
 	tab.FirstScreen(file)

@@ -21,7 +21,7 @@ type request struct {
 	Role     string          `json:"role"`
 	Seconds  int64           `json:"duration"`
 	FiledAt  time.Time       `json:"filed_at"`
-	StartsAt time.Time       `json:"at"`    // of a scheduled request or an extension
+	StartsAt time.Time       `json:"at"`    // set for a scheduled request or an extension
 	Needs    json.RawMessage `json:"needs"` // the approvals that are missing
 }
 
@@ -40,7 +40,7 @@ func parseInbox(lines []byte) map[string][]request {
 type bot struct {
 	schedules  map[string]schedule // by role
 	retryEvery time.Duration
-	outcomes   map[string]string // the last one of each request
+	outcomes   map[string]string // the last logged outcome of each request
 }
 
 func pimSSH(ctx context.Context, args ...string) *exec.Cmd {
@@ -53,11 +53,13 @@ func pimSSH(ctx context.Context, args ...string) *exec.Cmd {
 func (b bot) run(ctx context.Context) error {
 	b.checkRoles(ctx)
 	b.logSchedules(ctx)
+
 	news := make(signalWriter, 1)
 	watch := pimSSH(ctx, "inbox", "--watch")
 	watch.Stdout = news
 	stopped := make(chan error)
 	go func() { stopped <- watch.Run() }()
+
 	for {
 		select {
 		case err := <-stopped:
@@ -122,7 +124,8 @@ func (b bot) checkInbox(ctx context.Context) {
 			log.Printf(unreadableSchedule, role, err)
 			continue
 		}
-		// One deadline covers them all, so that a broker cannot stall until the schedule is out of date.
+
+		// All approvals share one deadline, so that a broker cannot stall until the schedule is out of date.
 		now := time.Now()
 		for _, r := range pending[role] {
 			b.decide(ctx, r, shifts, now)
@@ -130,7 +133,8 @@ func (b bot) checkInbox(ctx context.Context) {
 	}
 }
 
-// decide logs each outcome once. If its approval has expired, it signs again only after someone else has approved.
+// decide approves a request if it can, and logs each outcome once. If the bot's approval expires, it signs again only
+// after someone else has approved.
 func (b bot) decide(ctx context.Context, r request, shifts []shift, now time.Time) {
 	key := r.ID + string(r.Needs)
 	outcome := "approved " + r.Role + " for " + r.User

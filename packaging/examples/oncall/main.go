@@ -30,6 +30,7 @@ func main() {
 	if err != nil {
 		log.Fatalf("%s: %v", os.Args[1], err)
 	}
+
 	b := bot{schedules: schedules, retryEvery: 15 * time.Second, outcomes: map[string]string{}}
 	log.Fatal(b.run(context.Background()))
 }
@@ -54,6 +55,7 @@ func parseConfig(text []byte) (map[string]schedule, error) {
 	if len(c.Roles) == 0 {
 		return nil, errors.New("no roles are configured")
 	}
+
 	schedules := map[string]schedule{}
 	for name, role := range c.Roles {
 		hasCommand := len(role.Command) > 0

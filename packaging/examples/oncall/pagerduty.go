@@ -49,6 +49,7 @@ func (p *pagerDuty) schedule(policy string, levels []int) schedule {
 			if err != nil {
 				return nil, fmt.Errorf("PagerDuty: %w", err)
 			}
+
 			for _, entry := range page.OnCalls {
 				if entry.Policy.ID != policy || !slices.Contains(levels, entry.Level) {
 					continue
@@ -59,6 +60,7 @@ func (p *pagerDuty) schedule(policy string, levels []int) schedule {
 					shifts = append(shifts, shift{unmappedEmail: entry.User.Email})
 				}
 			}
+
 			if !page.More {
 				return shifts, nil
 			}
@@ -76,6 +78,7 @@ func (p *pagerDuty) readPage(ctx context.Context, policy string, offset int) (on
 	if err != nil {
 		return onCallPage{}, fmt.Errorf("token_file: %w", err)
 	}
+
 	query := url.Values{
 		"escalation_policy_ids[]": {policy},
 		"include[]":               {"users"},
@@ -90,13 +93,15 @@ func (p *pagerDuty) readPage(ctx context.Context, policy string, offset int) (on
 	req.Header.Set("Accept", "application/vnd.pagerduty+json;version=2")
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Authorization", "Token token="+strings.TrimSpace(string(token)))
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return onCallPage{}, err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode == http.StatusTooManyRequests {
-		wait, _ := strconv.Atoi(resp.Header.Get("ratelimit-reset")) // without it, the next retry asks again
+		wait, _ := strconv.Atoi(resp.Header.Get("ratelimit-reset")) // if the header is missing, retry at the usual interval
 		p.limitedUntil = time.Now().Add(time.Duration(min(wait, 300)) * time.Second)
 	}
 	if resp.StatusCode != http.StatusOK {

@@ -8,10 +8,10 @@ import (
 
 const (
 	signingTime  = 30 * time.Second // pim-ssh approve is killed after this, because a slow broker could delay its signature
-	minValidity  = time.Minute      // for an approval to reach a broker
-	minDuration  = time.Minute      // of a shortened grant
+	minValidity  = time.Minute      // the time allowed for an approval to reach a broker
+	minDuration  = time.Minute      // a grant is never shortened to less than this
 	maxLeadTime  = time.Hour        // a request that starts later waits, because the schedule may still change
-	maxOpenEnded = time.Hour        // of a grant in a shift that has no end
+	maxOpenEnded = time.Hour        // the longest grant during a shift that has no end
 )
 
 // approval holds the values of `pim-ssh approve --for` and `--valid`.
@@ -37,6 +37,7 @@ func fitToShift(r request, shifts []shift, now time.Time) (approval, error) {
 		}
 		end = latest(end, s.end)
 	}
+
 	switch {
 	case !end.After(now):
 		return approval{}, fmt.Errorf("%s is not on call, or has another name in the schedule: %s", r.User, describeShifts(shifts))
@@ -45,6 +46,7 @@ func fitToShift(r request, shifts []shift, now time.Time) (approval, error) {
 	case end.Sub(start) < minDuration:
 		return approval{}, fmt.Errorf("the shift of %s ends at %s", r.User, end.Format(time.RFC3339))
 	}
+
 	duration := min(time.Duration(r.Seconds)*time.Second, end.Sub(start))
 	lastStart := end.Add(-duration)
 	return approval{duration: duration, valid: min(lastStart.Sub(signedBy), maxLeadTime)}, nil

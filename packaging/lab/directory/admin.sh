@@ -15,13 +15,13 @@ values() { # FILTER ATTRIBUTE
   ldapsearch "${ADMIN[@]}" -LLL -o ldif-wrap=no -b $BASE "$1" "$2" | sed -n "s/^$2: //p"
 }
 
-change() { ldapmodify -a "${ADMIN[@]}" >/dev/null; } # by the LDIF on stdin
+change() { ldapmodify -a "${ADMIN[@]}" >/dev/null; } # apply the LDIF on stdin
 
 exists() { [ -n "$(values "(uid=$1)" uid)" ]; }
 
 need_person() { exists "$1" || die "the directory has no \"$1\"; try: lab directory add $1"; }
 
-# entries: print a person's LDIF for each line NAME UID on stdin. The provider sends `description` as the account claim.
+# entries: print a user's LDIF for each line NAME UID on stdin. The provider sends `description` as the account claim.
 entries() {
   awk -v base=$BASE '{
     print "dn: uid=" $1 ",ou=people," base

@@ -47,19 +47,21 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
-// Of returns who is eligible for a role, followed by those who have used it through an SSO group.
-// An answer counts only if a reviewer of the role signed it.
+// Of returns the users who are eligible for a role, followed by those who have used it through an SSO group. It ignores
+// any review decision that is not signed by a reviewer of the role.
 func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]alert.Eligibility, error) {
 	if _, known := c.Policy().Roles[role]; !known {
 		return nil, cli.Missing("pim-ssh roles", "no such role: %s%s", role,
 			cli.DidYouMean(string(role), cli.RoleNames(c.Policy())))
 	}
+
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
 	}
 	shown, err := brokers.Eligibilities(ctx, role)
 	shown.People = append(shown.People, shown.SSOUsers...)
+
 	signed := map[uint64]statement.Attestation{}
 	for index, proof := range shown.Answers {
 		body, opened, err := broker.OpenStatement[statement.Attestation](c.Chain(), proof)
@@ -69,6 +71,7 @@ func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]aler
 			signed[index] = body
 		}
 	}
+
 	for i, e := range shown.People {
 		a := signed[e.Answer]
 		if e.By != "" && (a.Person != e.By || a.Keep != (e.Outcome == alert.Keep) ||
@@ -86,6 +89,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 			return !c.Oversees() && !c.Policy().ReviewsEligibility(c.Person(), statement.RoleName(role))
 		})
 	}
+
 	var all []alert.Eligibility
 	incomplete := false
 	for _, role := range roles {
@@ -96,6 +100,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 		all = append(all, some...)
 		incomplete = warnOfUnreviewed(c, statement.RoleName(role)) || incomplete
 	}
+
 	if c.JSON() {
 		return term.JSONLines(c.Term, all)
 	}
@@ -105,6 +110,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 		}
 		return nil
 	}
+
 	var rows [][]term.Cell
 	for _, e := range all {
 		rows = append(rows, append(term.Cells(string(e.Role), string(e.Person), date(e.Since, "-"), fmt.Sprint(e.Grants),
@@ -118,7 +124,8 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	return nil
 }
 
-// warnOfUnreviewed names the directory groups and machines of a role, and reports whether it has any.
+// warnOfUnreviewed warns that the review does not cover a role's SSO groups and workload identities. It reports whether
+// the role has any.
 func warnOfUnreviewed(c *cli.Connection, role statement.RoleName) bool {
 	rest := summary.NotReviewed(c.Policy(), role, c.Clock())
 	if rest != "" {
@@ -143,7 +150,7 @@ func outcomeCell(c *cli.Connection, e alert.Eligibility) term.Cell {
 	return cell
 }
 
-// OutcomeText says how the review of one eligibility stands.
+// OutcomeText describes the state of one user's eligibility review.
 func OutcomeText(e alert.Eligibility) string {
 	switch {
 	case len(e.SSOGroups) > 0:
@@ -159,7 +166,8 @@ func OutcomeText(e alert.Eligibility) string {
 	}
 }
 
-// answerCommand gives this answer for the people that are named, or for Open the recommended ones.
+// answerCommand returns a command that signs answer for the named users. With alert.Open, the command instead accepts
+// the recommendation for every user who is not yet reviewed.
 func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example string) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{Use: use, Short: short, Example: "  pim-ssh access eligibility " + example,
@@ -171,11 +179,13 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		return cli.CompleteFirst(env, cli.Roles)(cmd, args, typed)
 	}
 	cli.RequireWhy(cmd, env, &why)
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (answer == alert.Open) != (len(args) == 1) {
 			return cli.Usage("pim-ssh access eligibility "+use, "keep and remove require a role and at least one user; "+
 				"accept takes only a role")
 		}
+
 		ctx := cmd.Context()
 		c, err := env.Connect(ctx)
 		if err != nil {
@@ -187,6 +197,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		if err != nil {
 			return err
 		}
+
 		people := map[alert.Outcome][]statement.Person{}
 		for _, e := range all {
 			if len(e.SSOGroups) == 0 && slices.Contains(named, string(e.Person)) {
@@ -195,6 +206,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 				people[e.Recommended] = append(people[e.Recommended], e.Person)
 			}
 		}
+
 		for _, name := range named {
 			if !slices.Contains(people[answer], statement.Person(name)) {
 				return notReviewable(c, role, name)
@@ -235,6 +247,7 @@ func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 			c.Term.Info("signed for %s: %s %s", role, answer, cli.List(some))
 		}
 	}
+
 	switch {
 	case c.JSON():
 		return c.Term.JSON(people)

@@ -18,14 +18,15 @@ import (
 
 const (
 	label    = "earlier"
-	longest  = 200 // bytes of what a person, a host or a broker wrote
-	maxShort = 3   // grants
+	longest  = 200 // the most bytes shown of any text from a user, host or broker
+	maxShort = 3   // the number of grants in History.Latest
 )
 
 var reportLabels = map[statement.ReportWhat]string{statement.CommandRan: "sudo ran", statement.SessionRefused: "refused",
 	statement.ResidueFound: "changes left behind"}
 
-// Fields shows the results of client.Earlier in full; nothing if brokers do not show it to this person.
+// Fields returns card fields that show the results of Reports.ReadEarlier in full. It returns nil if the brokers do not
+// let this user see them.
 func Fields(e reader.Earlier, err error) []term.Field {
 	if err != nil {
 		return failure(err)
@@ -117,7 +118,7 @@ func quoted(s string) term.Field {
 	return term.Field{Lines: cli.NonEmpty(word(s)), Quoted: true}
 }
 
-// word keeps a text short and on its line.
+// word truncates s and replaces its newlines with spaces.
 func word(s string) string { return strings.ReplaceAll(text.Shorten(s, longest), "\n", " ") }
 
 func where(g client.EarlierGrant) string { return word(summary.Some(g.Where, ", ")) }

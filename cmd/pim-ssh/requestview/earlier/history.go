@@ -20,12 +20,12 @@ type Grant struct {
 	From          statement.Time
 	Where, Reason string
 	IsUnverified  bool
-	Done          string // as the brokers count it
+	Done          string // activity under the grant, as reported by the brokers
 	IsUnusual     bool   // it was revoked, or a host refused something or found changes left behind
 	Reports       []term.Field
 }
 
-// NewHistory takes the results of Reports.ReadEarlier.
+// NewHistory builds a History from the results of Reports.ReadEarlier.
 func NewHistory(e reader.Earlier, err error) History {
 	if err != nil {
 		return History{Failure: failure(err)}

@@ -6,7 +6,8 @@ import "net/http"
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// Headers sets what every answer needs, so that no other site can embed it, and no cache or Referer passes it on.
+// Headers sets the security headers that every response needs. They stop other sites from embedding it, and stop leaks
+// through caches or the Referer header.
 func Headers(h http.Header) {
 	h.Set("Content-Security-Policy", contentPolicy)
 	h.Set("Cache-Control", "no-store")

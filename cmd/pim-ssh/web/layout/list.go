@@ -17,7 +17,7 @@ const rowsPerPage = 50
 // and {{template "list-end" .}} below them.
 type List[T any] struct {
 	Rows       []T
-	Matches    []T // of all pages
+	Matches    []T // the matching rows of all pages
 	Path       string
 	Search     string
 	Filters    []Filter
@@ -28,7 +28,7 @@ type List[T any] struct {
 
 // Facet is a property by which rows can be filtered.
 type Facet[T any] struct {
-	Name, Label string // in the query, and on the page
+	Name, Label string // the query parameter, and the label on the page
 	Of          func(T) string
 }
 
@@ -38,12 +38,13 @@ type Filter struct {
 	Options             []string
 }
 
-// NewList keeps the rows whose text has every word of the query's field q, in any case, and that have the chosen value
-// of every facet.
+// NewList returns one page of the rows that match query. A row must contain every word of the q parameter, ignoring
+// case, and have the chosen value of every facet.
 func NewList[T any](path string, query url.Values, all []T, text func(T) string, facets ...Facet[T]) List[T] {
 	l := List[T]{Path: path, Search: strings.TrimSpace(query.Get("q")), Total: len(all)}
 	rows := slices.Clone(all)
 	kept := url.Values{}
+
 	for _, facet := range facets {
 		chosen := query.Get(facet.Name)
 		values := map[string]bool{chosen: true}
@@ -57,6 +58,7 @@ func NewList[T any](path string, query url.Values, all []T, text func(T) string,
 			rows = slices.DeleteFunc(rows, func(row T) bool { return facet.Of(row) != chosen })
 		}
 	}
+
 	if words := slices.Compact(slices.Sorted(strings.FieldsSeq(strings.ToLower(l.Search)))); len(words) > 0 {
 		kept.Set("q", l.Search)
 		rows = slices.DeleteFunc(rows, func(row T) bool {
@@ -64,6 +66,7 @@ func NewList[T any](path string, query url.Values, all []T, text func(T) string,
 			return slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(has, word) })
 		})
 	}
+
 	l.Matches = rows
 	l.IsNarrowed = len(kept) > 0
 	skip := min(SkipOf(query), max(len(rows)-1, 0)/rowsPerPage*rowsPerPage) // the list may have shrunk
@@ -72,7 +75,7 @@ func NewList[T any](path string, query url.Values, all []T, text func(T) string,
 	return l
 }
 
-// Pager leads through a list that is longer than a page.
+// Pager holds the position and navigation links of a paged list.
 type Pager struct {
 	First, Last, All int // counted from 1
 	Start, Previous  string
@@ -81,16 +84,18 @@ type Pager struct {
 
 // SkipOf returns how many items come before a page.
 func SkipOf(query url.Values) int {
-	skip, _ := strconv.ParseUint(query.Get("skip"), 10, 30) // what is no number is the first page
+	skip, _ := strconv.ParseUint(query.Get("skip"), 10, 30) // an invalid value means the first page
 	return int(skip)
 }
 
-// NewPager describes the page that has so many items after those that it skips. size is 0 if pages differ in size.
+// NewPager returns the Pager for a page that has shown items, starting at offset skip, out of all. Pass 0 for size if
+// pages differ in size.
 func NewPager(path string, query url.Values, skip, shown, size, all int) Pager {
 	link := func(skip int) string {
 		query.Set("skip", strconv.Itoa(max(skip, 0)))
 		return path + "?" + query.Encode()
 	}
+
 	p := Pager{First: skip + 1, Last: skip + shown, All: all}
 	if skip > 0 {
 		p.Start = link(0)
@@ -113,7 +118,7 @@ func NewSummaryList(path string, query url.Values, all []requestview.Summary, mo
 	}, more...)...)
 }
 
-// Counted is a title with the number of things under it.
+// Counted appends a count to a title, as in "Inbox (3)", unless it is zero.
 func Counted(title string, n int) string {
 	if n == 0 {
 		return title

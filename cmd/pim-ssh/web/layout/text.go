@@ -27,7 +27,7 @@ var functions = template.FuncMap{
 
 func text(v any) string { return term.Escape(fmt.Sprint(v)) }
 
-// unverifiedMark opens the explanation in layout.html. A phone could not show a tooltip.
+// unverifiedMark is a button that opens the explanation in layout.html. A tooltip would not work on a phone.
 const unverifiedMark = `<button type="button" class="mark" popovertarget="about-unverified">unverified</button>`
 
 // timeElement shows UTC until common.js has made it local.
@@ -38,8 +38,8 @@ func timeElement(t time.Time) template.HTML {
 
 var instant = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 
-// prose is text for a sentence that the CLI prints too: its times become local, and cli.Unverified becomes the mark.
-// What a user wrote must not pass through it, because that has to appear as it was signed.
+// prose converts a CLI message to HTML, with local times and with unverifiedMark for cli.Unverified. Never pass it text
+// that a user wrote, which must appear exactly as it was signed.
 func prose(v any) template.HTML {
 	escaped := instant.ReplaceAllStringFunc(template.HTMLEscapeString(text(v)), func(written string) string {
 		t, err := time.Parse(time.RFC3339, written)

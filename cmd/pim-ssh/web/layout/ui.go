@@ -34,7 +34,7 @@ var (
 // Templates are parsed on first use: this package is part of pim-ssh, which starts before every ssh connection.
 type Templates func() *template.Template
 
-// pages is the layout alone.
+// pages holds only the layout's own templates.
 var pages Templates = sync.OnceValue(parseLayout)
 
 func parseLayout() *template.Template {
@@ -57,16 +57,16 @@ func Render(t Templates, name string, data any) (template.HTML, error) {
 
 // Page is one document.
 type Page struct {
-	Title      string // of the window, and the heading
-	Root       string // where Assets is served: "/", or "" for beside the page
+	Title      string // the window title and the page heading
+	Root       string // the URL prefix of Assets, or "" for relative links
 	HasHeading bool   // Body has its own heading
-	Deployment string // its name; "" for somebody who has not logged in
-	Person     string // who is looking; may be ""
+	Deployment string // the deployment's name; "" before login
+	Person     string // the logged-in user; may be ""
 	Tabs       []Tab
 	Problem    *Problem
 	Notes      []string // warnings, above the body
 	Body       template.HTML
-	Status     string   // at the foot of the window, such as when this was read
+	Status     string   // footer text, such as when the data was read
 	Styles     []string // further style sheets, under Root
 	Scripts    []string // under Root
 }
@@ -88,7 +88,8 @@ func Write(w http.ResponseWriter, status int, p Page) {
 	_ = pages().ExecuteTemplate(w, "layout", p) // it fails only when the browser has gone
 }
 
-// Assets serves what every page needs. The style sheets are one file, because no answer may be cached.
+// Assets serves the static files that every page needs. It joins the style sheets to save a request, since responses
+// are never cached.
 func Assets(mux *http.ServeMux) {
 	for name, content := range map[string]string{"style.css": baseStyle + requestStyle, "common.js": script, "icon.svg": icon} {
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {

@@ -9,14 +9,14 @@ import (
 	"pim-ssh/broker/bounded"
 )
 
-// certificate is the server's TLS certificate, which somebody else renews on the disk.
+// certificate is the server's TLS certificate. Another program renews the files on disk.
 type certificate struct {
 	file, keyFile string
 	served        atomic.Pointer[tls.Certificate]
 }
 
-// load reads both files, and serves them if they fit each other, the host name and the time. Otherwise the certificate
-// from before stays: a renewal writes its two files one after the other.
+// load reads the certificate and key, and starts serving them if they match and are currently valid for host. Otherwise
+// it keeps the previous certificate, since a renewal may have written only one of the files so far.
 func (c *certificate) load(host string, now time.Time) error {
 	pair, err := bounded.ReadKeyPair(c.file, c.keyFile, tls.X509KeyPair)
 	if err != nil {

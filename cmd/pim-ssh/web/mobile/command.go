@@ -42,6 +42,7 @@ func Command(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			s, err := open(cmd.Context(), env, set, program.NewLog())
 			if err != nil {
 				return err
@@ -57,7 +58,8 @@ func Command(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// checkNoBroker looks for a broker's files below a root. The policy itself refuses a page under a broker's name.
+// checkNoBroker fails if a broker is installed under root. Policy validation separately rejects a mobile approval
+// server that has a broker's host name.
 func checkNoBroker(root string) error {
 	for _, name := range []string{"usr/sbin/pim-brokerd", "etc/pim-ssh/broker.yaml", "var/lib/pim-ssh/broker"} {
 		path := filepath.Join(root, name)
@@ -84,6 +86,7 @@ func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*s
 	if err != nil {
 		return nil, err
 	}
+
 	// Pages show UTC, even if the server was started on a terminal, where cards would have its local time.
 	env = env.With(term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: true}))
 	s := &server{env: env, log: log, chain: follower{newest: c},
@@ -92,11 +95,13 @@ func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*s
 	if err := s.chain.update(ctx); err != nil {
 		log.Warn("cannot update the policy", "error", err)
 	}
+
 	doc := s.chain.policy()
 	if doc.Page == "" {
 		return nil, cli.Invalid("ask a steward to set page: in the policy; see man policy.yaml", "policy revision %d does not "+
 			"configure a mobile approval server", doc.Revision)
 	}
+
 	if err := s.certificate.load(doc.Page.Host(), env.Now()); err != nil {
 		return nil, cli.Invalid(manual, "%v", err)
 	}
@@ -109,13 +114,15 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 	web := &http.Server{
 		Handler: s.handler(), ConnState: new(connections).track, MaxHeaderBytes: maxHeader,
 		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // any stranger can fail a handshake
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // anyone can cause handshake errors
 	}
 	listener = tls.NewListener(listener, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.certificate.get})
 	s.log.Info("serving", "page", s.chain.policy().Page, "listen", listener.Addr().String())
+
 	failed := make(chan error, 1)
 	go func() { failed <- web.Serve(listener) }()
 	defer web.Close()
+
 	every := time.NewTicker(refreshEvery)
 	defer every.Stop()
 	for last := ""; ; {
@@ -126,6 +133,7 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 			return nil
 		case <-every.C:
 		}
+
 		problem := ""
 		if err := s.refresh(ctx); err != nil {
 			problem = err.Error()
@@ -139,7 +147,7 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 
 const refreshEvery = time.Minute
 
-// refresh follows the policy, and takes a renewed certificate.
+// refresh fetches new policy revisions and reloads the TLS certificate.
 func (s *server) refresh(ctx context.Context) error {
 	return errors.Join(s.chain.update(ctx), s.certificate.load(s.chain.policy().Page.Host(), s.env.Now()))
 }

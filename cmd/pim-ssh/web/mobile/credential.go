@@ -45,6 +45,7 @@ func parseCredential(attestation []byte, page policy.Page) (key statement.Key, i
 	if cbor.Unmarshal(attestation, &object) != nil || len(object.Data) < idAt {
 		return "", nil, errUnreadable
 	}
+
 	data := object.Data
 	party := sha256.Sum256([]byte(page.Host()))
 	keyAt := idAt + int(binary.BigEndian.Uint16(data[idLengthAt:]))
@@ -56,11 +57,12 @@ func parseCredential(attestation []byte, page policy.Page) (key statement.Key, i
 	case data[flagsAt]&presentAndVerified != presentAndVerified:
 		return "", nil, errors.New("it does not verify the user with a PIN, face or fingerprint")
 	}
+
 	key, err = parseCOSEKey(data[keyAt:], page)
 	return key, data[idAt:keyAt], err
 }
 
-// checkCreation checks the browser's account of where and for which link it created a passkey.
+// checkCreation checks in the WebAuthn client data that the passkey was created on this site, for this link.
 func checkCreation(clientData []byte, page policy.Page, link string) error {
 	var browser struct {
 		Type      string      `json:"type"`
@@ -92,6 +94,7 @@ func parseCOSEKey(data []byte, page policy.Page) (statement.Key, error) {
 	case public.Algorithm != es256:
 		return "", errors.New("it does not use ES256, which is the only supported algorithm")
 	}
+
 	const uncompressed = 4
 	wire := ssh.Marshal(struct {
 		Type, Curve string

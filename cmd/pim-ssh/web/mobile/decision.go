@@ -15,20 +15,21 @@ import (
 	"pim-ssh/cmd/pim-ssh/requests"
 )
 
-// answerTicket is for the request of that id alone.
+// answerTicket returns a purpose that binds a ticket to the request ID in the URL.
 func answerTicket(r *http.Request) purpose[ticket] {
 	return purpose[ticket]("answer " + r.PathValue("id"))
 }
 
-// draftAnswer drafts the decision or the end that a button stands for, on the request as it is verified now.
+// draftAnswer verifies the request again, and drafts the approval, denial or revocation that the user chose.
 func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, error) {
 	c, release, err := s.signedIn(r)
 	if err != nil {
 		return reply{}, err
 	}
 	defer release()
+
 	var stem broker.Stem
-	var grant broker.GrantID // to revoke
+	var grant broker.GrantID // the grant that "revoke" would end
 	var offer offer
 	request, err := c.Find(r.Context(), r.PathValue("id"))
 	if err == nil {
@@ -43,9 +44,10 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 	} else {
 		return reply{}, err
 	}
-	if r.PathValue("id") != string(stem.Request()) { // brokers choose what a shorter id stands for
+	if r.PathValue("id") != string(stem.Request()) { // a broker could resolve a short ID to another request
 		return reply{}, broker.Refusef(broker.Invalid, "", "the full request ID is required")
 	}
+
 	action := r.PostFormValue("action")
 	reason := strings.Join(strings.Fields(r.PostFormValue("reason")), " ")
 	var d client.Draft
@@ -80,13 +82,15 @@ func draftApproval(c *cli.Connection, r client.Request, reason, code string) (cl
 	return c.DraftDecision(r, approval)
 }
 
-// fileAnswer files what was tapped. The view that follows says what came of it, from the signed statements.
+// fileAnswer submits the message that the passkey signed. It redirects to the request's page, which shows the verified
+// result.
 func (s *server) fileAnswer(_ http.ResponseWriter, r *http.Request) (reply, error) {
 	c, release, err := s.signedIn(r)
 	if err != nil {
 		return reply{}, err
 	}
 	defer release()
+
 	t, tap, err := s.tapped(answerTicket(r), r)
 	if err != nil {
 		return reply{}, err
@@ -94,6 +98,7 @@ func (s *server) fileAnswer(_ http.ResponseWriter, r *http.Request) (reply, erro
 	_, err = c.File(r.Context(), t.Draft, tap)
 	s.log.Info("answered", "person", c.Person(), "request", r.PathValue("id"), "kind", t.Draft.Kind, "from", r.RemoteAddr,
 		"error", err)
+
 	switch {
 	case err == nil:
 		return reply{Location: linkOf(r)}, nil
@@ -108,5 +113,5 @@ func (s *server) fileAnswer(_ http.ResponseWriter, r *http.Request) (reply, erro
 
 func linkOf(r *http.Request) string { return "/r/" + r.PathValue("id") }
 
-// late sends somebody whose answer was overtaken to the view that says by whom.
+// late redirects a user whose decision came too late to the request's page, which shows who acted first.
 func late(r *http.Request) reply { return reply{Location: linkOf(r) + "?late"} }

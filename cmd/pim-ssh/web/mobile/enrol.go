@@ -70,12 +70,14 @@ func (s *server) enrol(w http.ResponseWriter, r *http.Request) (reply, error) {
 	if !ok {
 		return reply{}, errNoTicket
 	}
+
 	// WhoTapped verifies with the same code as hosts, here under a policy that already lists the key.
 	listed := &policy.Document{Page: s.chain.policy().Page,
 		People: map[statement.Person]policy.PersonEntry{i.person: {Passkeys: []statement.Key{key}}}}
 	if _, err := client.WhoTapped(listed, trialDraft(i), tapOf(r)); err != nil {
 		return reply{}, unusablePasskey(errors.New("its test signature failed verification, so hosts would reject its approvals"))
 	}
+
 	if !s.invitations.remove(i) {
 		return reply{}, errNoInvitation
 	}

@@ -12,10 +12,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// updateTimeout is how long somebody waits for brokers to say whether there is a newer policy.
+// updateTimeout limits how long a policy update waits for the brokers.
 const updateTimeout = 5 * time.Second
 
-// follower has the newest policy chain that verified.
+// follower holds the newest verified policy, for all HTTP requests to share.
 type follower struct {
 	mu      sync.Mutex // guards newest, and is never held while a broker is asked
 	newest  *client.Client
@@ -35,7 +35,7 @@ func (f *follower) policy() *policy.Document {
 	return f.newest.Policy()
 }
 
-// update follows the revisions that brokers have. Callers share one question, so one who leaves does not end it.
+// update fetches new policy revisions. Concurrent callers share one fetch, so it ignores the cancellation of ctx.
 func (f *follower) update(ctx context.Context) error {
 	_, err, _ := f.updates.Do("", func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout)

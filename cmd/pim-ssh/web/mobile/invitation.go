@@ -17,22 +17,23 @@ import (
 // invitationLife is how long pim-ssh passkey add waits for the phone.
 const invitationLife = 5 * time.Minute
 
-// An invitation lets whoever has its code make one passkey, which goes to the command that waits for it. It lasts no
-// longer than that command's connection. The passkey counts for nothing until the stewards list it.
+// An invitation lets the holder of its code create one passkey, which is sent to the waiting passkey add command. It
+// ends when that command disconnects. The passkey has no rights until the stewards add it to the policy.
 type invitation struct {
 	person statement.Person
 	path   string             // see invitationPath
-	made   chan statement.Key // holds one; closed when a newer invitation takes this one's place
+	made   chan statement.Key // receives the passkey; closed if a newer invitation replaces this one
 }
 
-// invitationPath is what the person's listed key signs, as a read. No broker has that route.
+// invitationPath returns the path that the user signs in a statement.Read to open an invitation. Brokers have no such
+// route, so the signature is useless there.
 func invitationPath(code string) string {
 	return fmt.Sprintf("/invitation/%x", sha256.Sum256([]byte(code)))
 }
 
-// invitations are those that wait: at most one for each person of the policy.
+// invitations holds the open invitations, at most one per listed user.
 type invitations struct {
-	mu sync.Mutex // guards the map; only who removes an invitation from it may use its channel
+	mu sync.Mutex // guards the map; only the caller that removes an invitation may send on or close its channel
 	of map[statement.Person]*invitation
 }
 
@@ -49,7 +50,7 @@ func (is *invitations) add(person statement.Person, path string) *invitation {
 	return is.of[person]
 }
 
-// find returns nil unless an invitation waits under the code.
+// find returns the open invitation with this code, or nil.
 func (is *invitations) find(code string) *invitation {
 	is.mu.Lock()
 	defer is.mu.Unlock()
@@ -62,7 +63,7 @@ func (is *invitations) find(code string) *invitation {
 	return nil
 }
 
-// remove reports whether the invitation was still waiting.
+// remove deletes an invitation, and reports whether it was still open.
 func (is *invitations) remove(i *invitation) bool {
 	is.mu.Lock()
 	defer is.mu.Unlock()
@@ -80,6 +81,7 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, err)
 		return
 	}
+
 	i := s.invitations.add(person, r.URL.Path)
 	defer s.invitations.remove(i)
 	w.Header().Set("Content-Type", "text/plain")
@@ -87,6 +89,7 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request) {
 	if out.SetWriteDeadline(time.Now().Add(invitationLife+writeTimeout)) != nil || out.Flush() != nil {
 		return
 	}
+
 	select {
 	case key := <-i.made:
 		fmt.Fprint(w, key)
@@ -97,13 +100,14 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request) {
 
 var errNoInviter = broker.Refusef(broker.Denied, "", "the request is not signed by a key that is listed in the policy")
 
-// inviter returns whose listed key signed the request.
+// inviter verifies that a key in the policy signed the request, and returns the key's owner.
 func (s *server) inviter(r *http.Request) (statement.Person, error) {
 	release, err := s.admitStranger(r)
 	if err != nil {
 		return "", err
 	}
 	defer release()
+
 	data, err := base64.StdEncoding.DecodeString(r.Header.Get(api.HeaderProof))
 	if err != nil {
 		return "", errNoInviter
@@ -117,7 +121,8 @@ func (s *server) inviter(r *http.Request) (statement.Person, error) {
 	if err != nil || !isRead || read.PathAndQuery != r.URL.Path {
 		return "", errNoInviter
 	}
-	_ = s.chain.update(r.Context()) // enrolling needs no broker
+
+	_ = s.chain.update(r.Context()) // enrolment also works while the brokers are down
 	chain := s.chain.client("").Chain()
 	now := s.env.Clock()
 	if read.Deployment != chain.Deployment() || !chain.Current().ListsKey(read.Person, opened.Signers[0].Key) {

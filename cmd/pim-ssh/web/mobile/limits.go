@@ -24,13 +24,13 @@ const (
 	maxConnections       = 512 // unauthenticated ones must fit into half of the systemd unit's memory
 	maxSourceConnections = 32  // so that one address cannot take them all
 
-	sourceBurst  = 200  // requests
-	sourceRefill = 10   // a second
-	signInWeight = 10   // a tap of a stranger is tried against every passkey of the policy
-	maxSources   = 8192 // that are remembered; beyond that, all counts are reset to bound memory
+	sourceBurst  = 200  // requests that one address may send in a burst
+	sourceRefill = 10   // requests per second after that
+	signInWeight = 10   // a login counts as this many requests, since it is checked against every passkey
+	maxSources   = 8192 // sources to track; beyond that, all counts are reset to bound memory
 
-	maxReaders   = 8 // requests of people who are signed in that are served at once
-	maxStrangers = 2 // taps of strangers that are checked at once
+	maxReaders   = 8 // concurrent requests from logged-in users
+	maxStrangers = 2 // concurrent signature checks for unauthenticated clients
 
 	readTimeout   = 10 * time.Second // for the handshake, and for a whole request
 	answerTimeout = 20 * time.Second
@@ -38,7 +38,7 @@ const (
 	idleTimeout   = 30 * time.Second
 )
 
-// rates limits how fast each source may ask.
+// rates limits the request rate of each source address and network.
 type rates struct {
 	mu      sync.Mutex // guards the map
 	buckets map[netip.Prefix]*rate.Limiter
@@ -71,7 +71,7 @@ func (r *rates) bucket(share addrlimit.Share) *rate.Limiter {
 	return r.buckets[share.Prefix]
 }
 
-// connections closes those that are over a limit, before their handshake.
+// connections counts open connections, and closes any that exceed a limit before the TLS handshake.
 type connections struct {
 	bySource [2]inflight.Counter[netip.Prefix] // addresses and networks, in the order of addrlimit.Shares
 	releases sync.Map                          // for each open net.Conn, the []func() that release its slots
@@ -106,7 +106,7 @@ func releaseAll(releases []func()) {
 	}
 }
 
-// turns limits how many do something at once.
+// turns is a counting semaphore.
 type turns chan struct{}
 
 // take waits for a turn.

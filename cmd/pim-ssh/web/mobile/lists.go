@@ -9,7 +9,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// listPage shows the sentence empty instead of no rows, unless there are notes.
+// listPage renders a list of requests or grants. If there are no rows and no notes, it shows the message in empty.
 func listPage(r *http.Request, title, empty string, all []requestview.Summary, notes []string) (layout.Page, error) {
 	if len(all)+len(notes) > 0 {
 		empty = ""

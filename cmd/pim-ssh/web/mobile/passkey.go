@@ -63,11 +63,13 @@ func addPasskey(ctx context.Context, c *cli.Connection, transport http.RoundTrip
 	if len(c.Policy().People[c.Person()].Passkeys) >= policy.MaxPasskeys {
 		return cli.Denied("ask a steward to remove one", "you already have %d passkeys, which is the maximum", policy.MaxPasskeys)
 	}
+
 	secret := make([]byte, 16)
 	if _, err := io.ReadFull(c.Random, secret); err != nil {
 		return err
 	}
 	code := base64.RawURLEncoding.EncodeToString(secret)
+
 	ctx, cancel := context.WithTimeout(ctx, invitationLife+writeTimeout)
 	defer cancel()
 	answer, err := openInvitation(ctx, c, transport, code)
@@ -78,6 +80,7 @@ func addPasskey(ctx context.Context, c *cli.Connection, transport http.RoundTrip
 	if err := showLink(c, string(page)+"/enrol/"+code); err != nil {
 		return err
 	}
+
 	text, err := io.ReadAll(io.LimitReader(answer, maxBody))
 	if err != nil || len(text) == 0 {
 		return broker.Refusef(broker.Expired, "pim-ssh account passkey add", "the link expired before a passkey was created")
@@ -89,7 +92,8 @@ func addPasskey(ctx context.Context, c *cli.Connection, transport http.RoundTrip
 	return printPasskey(c, key)
 }
 
-// openInvitation returns once the page has taken the code. The passkey is the body of its answer.
+// openInvitation registers the code with the mobile approval server. It returns the response body, on which the passkey
+// arrives later.
 func openInvitation(ctx context.Context, c *cli.Connection, transport http.RoundTripper, code string) (io.ReadCloser, error) {
 	head, err := c.Head(statement.KindRead, api.ReadLife)
 	if err != nil {
@@ -106,6 +110,7 @@ func openInvitation(ctx context.Context, c *cli.Connection, transport http.Round
 	if err != nil {
 		return nil, err
 	}
+
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, string(page)+path, nil)
 	if err != nil {
 		return nil, err
@@ -119,12 +124,13 @@ func openInvitation(ctx context.Context, c *cli.Connection, transport http.Round
 		}
 		return nil, broker.Refusef(broker.Unavailable, hint, "%s %w: %v", page, cli.ErrProviderDown, err)
 	}
+
 	if response.StatusCode == http.StatusOK {
 		return response.Body, nil
 	}
 	defer response.Body.Close()
 	refusal := reply{Message: response.Status}
-	_ = json.UnmarshalRead(io.LimitReader(response.Body, maxBody), &refusal) // otherwise the status says it
+	_ = json.UnmarshalRead(io.LimitReader(response.Body, maxBody), &refusal) // on error, keep the HTTP status as the message
 	return nil, cli.Denied("pim-ssh account whoami", "%s refused the request: %s", page, refusal.Message)
 }
 

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// requestView is one request: what has come of it, its card, and what the person can do.
+// requestView is the page of one request, with its outcome, its card and the user's possible actions.
 type requestView struct {
 	requestview.Page
 	Request broker.RequestID
@@ -27,18 +27,18 @@ type requestView struct {
 	Outcome outcome
 	offer
 
-	NeedsReason, NeedsCode bool // of an approval
+	NeedsReason, NeedsCode bool // an approval must include a reason or a TOTP code
 }
 
-// offer is what a person's passkey can do about a request now.
+// offer lists the actions that the user's passkey can take on a request now.
 type offer struct {
 	Approve, Deny, Revoke bool
 
-	WhyNot  string // why it cannot approve a pending request
-	Command string // approves it without a passkey
+	WhyNot  string // why the passkey cannot approve a pending request
+	Command string // the command that approves the request without a passkey
 }
 
-// outcome has no Text while there is nothing to say.
+// outcome is the message about a request's result. Text is "" if there is no result yet.
 type outcome struct {
 	Text  string
 	Style string // good, warn or bad, as in the style sheet; "" is neutral
@@ -52,11 +52,13 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 	if err != nil {
 		return layout.Page{}, err
 	}
+
 	if request.Grant != nil && request.Grant.Ended != nil {
-		if grant, err := c.Grant(r.Context(), string(request.GrantID())); err == nil { // only that says who ended it
+		if grant, err := c.Grant(r.Context(), string(request.GrantID())); err == nil { // only the grant's view says who ended it
 			request.GrantView = grant.GrantView
 		}
 	}
+
 	role := c.Policy().Roles[request.Role]
 	reports := reader.NewReports(c.Client)
 	confirmation := requestview.ConfirmationOf(r.Context(), c, request, reports.Of(request))
@@ -108,10 +110,10 @@ func offerFor(c *cli.Connection, r client.Request) offer {
 	return offer{Approve: true, Deny: true}
 }
 
-// you stands for the person who is signed in.
+// you is shown instead of the logged-in user's name.
 const you = "you"
 
-// deciders names those whose verdict counts.
+// deciders returns the names of the users who made a valid decision with this verdict.
 func deciders(c *cli.Connection, r client.Request, verdict statement.Verdict) (names []string) {
 	for _, d := range requestview.Answers(r, c.Clock()) {
 		if d.Verdict == verdict {
@@ -125,7 +127,7 @@ func nameOf(c *cli.Connection, person statement.Person) string {
 	switch person {
 	case c.Person():
 		return you
-	case you: // somebody may have that name
+	case you: // another user may really be named "you"
 		return `"you"`
 	}
 	return string(person)
@@ -157,6 +159,7 @@ func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outco
 	if approvers != nil {
 		approved = "Approved by " + strings.Join(approvers, ", ") + "."
 	}
+
 	g := r.Grant
 	by := r.GrantView.EndedBy
 	switch {

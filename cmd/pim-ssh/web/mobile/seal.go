@@ -16,10 +16,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A purpose keeps what was sealed for one use from being opened for another.
+// A purpose is the AEAD associated data of an encrypted value. It stops a value made for one use from being accepted
+// for another.
 type purpose[T any] string
 
-// newSealer returns the cipher for what browsers keep for the server. It makes the secret in the file at the first start.
+// newSealer returns the cipher that encrypts cookies and tickets. It creates the key file at path on the first start.
 func newSealer(path string, random io.Reader) (cipher.AEAD, error) {
 	secret, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -34,6 +35,7 @@ func newSealer(path string, random io.Reader) (cipher.AEAD, error) {
 	if len(secret) != 32 {
 		return nil, fmt.Errorf("%s is corrupt; delete it to create a new one (all users will have to log in again)", path)
 	}
+
 	block, err := aes.NewCipher(secret)
 	if err != nil {
 		return nil, err
@@ -46,7 +48,7 @@ func (p purpose[T]) seal(sealer cipher.AEAD, value T) (string, error) {
 	return base64.RawURLEncoding.EncodeToString(sealer.Seal(nil, nil, plain, []byte(p))), err
 }
 
-// open parses nothing that the server did not seal.
+// open decrypts and decodes a value from seal. It parses the value only after authenticating it.
 func (p purpose[T]) open(sealer cipher.AEAD, text string) (value T, ok bool) {
 	sealed, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {

@@ -32,13 +32,14 @@ type server struct {
 
 func (s *server) handler() http.Handler {
 	routes := http.NewServeMux()
-	// for people who are signed in
+	// These routes require a login.
 	routes.Handle("GET /{$}", s.view(showInbox))
 	routes.Handle("GET /access", s.view(showAccess))
 	routes.Handle("GET /r/{id}", s.view(showRequest))
 	routes.Handle("POST /r/{id}/draft", s.step(s.draftAnswer))
 	routes.Handle("POST /r/{id}", s.step(s.fileAnswer))
-	// for everybody
+
+	// These routes are public.
 	routes.Handle("POST /sign-in/draft", s.step(s.draftSession))
 	routes.Handle("POST /sign-in", s.step(s.signIn))
 	routes.HandleFunc("POST /sign-out", signOut)
@@ -46,18 +47,20 @@ func (s *server) handler() http.Handler {
 	layout.Assets(routes)
 	routes.Handle("GET /page.js", http.FileServerFS(files))
 	routes.Handle("GET /page.css", http.FileServerFS(files))
-	// for a listed key, and for whoever has the code that it signed
+
+	// Passkey enrolment requires a signature from a listed key, and then the invitation's code.
 	routes.HandleFunc("GET /invitation/{hash}", s.invite)
 	routes.HandleFunc("GET /enrol/{code}", s.showEnrolment)
 	routes.Handle("POST /enrol/{code}/draft", s.step(s.draftEnrolment))
 	routes.Handle("POST /enrol/{code}/trial", s.step(s.draftTrial))
 	routes.Handle("POST /enrol/{code}", s.step(s.enrol))
+
 	return s.guard(http.NewCrossOriginProtection().Handler(routes))
 }
 
 var errTooFast = broker.Refusef(broker.Unavailable, "", "too many requests from your IP address or network; try again in a minute")
 
-// guard sets the headers of every answer, and refuses what is over a limit or for another site.
+// guard sets the security headers, and rejects requests that exceed a limit or have the wrong Host.
 func (s *server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		layout.Headers(w.Header())
@@ -76,7 +79,7 @@ func (s *server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// admitStranger waits for the turn of a signature that anybody may have sent.
+// admitStranger applies the rate and concurrency limits for checking an unauthenticated client's signature.
 func (s *server) admitStranger(r *http.Request) (release func(), err error) {
 	if !s.rates.allow(r.RemoteAddr, s.env.Now(), signInWeight) {
 		return nil, errTooFast
@@ -86,12 +89,12 @@ func (s *server) admitStranger(r *http.Request) (release func(), err error) {
 	return s.strangers.take(ctx)
 }
 
-// reply is what page.js gets for a step of a tap.
+// reply is the JSON response to page.js at each step of signing with a passkey.
 type reply struct {
-	// to a draft
+	// These fields are set in the response to a draft step.
 	Challenge  []byte           `json:"challenge,omitzero"`
-	Ticket     string           `json:"ticket,omitzero"`     // comes back with the signature
-	Person     statement.Person `json:"person,omitzero"`     // whose passkey is to be made
+	Ticket     string           `json:"ticket,omitzero"`     // the browser sends this back with the signature
+	Person     statement.Person `json:"person,omitzero"`     // the user to create a passkey for
 	Credential []byte           `json:"credential,omitzero"` // the ID of the only passkey that may sign
 
 	Reload      bool   `json:"reload,omitzero"`
@@ -100,13 +103,15 @@ type reply struct {
 	Fingerprint string `json:"fingerprint,omitzero"`
 }
 
-// step serves one half of a tap. It reads the whole form first, so that a slow sender holds no turn.
+// step returns the handler for one step of signing with a passkey. It reads the whole form first, so that a slow client
+// cannot hold a concurrency slot.
 func (s *server) step(do func(http.ResponseWriter, *http.Request) (reply, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := r.ParseForm(); err != nil {
 			s.refuse(w, broker.Refusef(broker.Invalid, "", "cannot read the form: %w", err))
 			return
 		}
+
 		ctx, cancel := context.WithTimeout(r.Context(), answerTimeout)
 		defer cancel()
 		switch answer, err := do(w, r.WithContext(ctx)); {
@@ -145,7 +150,7 @@ func writeReply(w http.ResponseWriter, status int, answer reply) {
 	_ = json.MarshalWrite(w, answer) // fails only when the browser has left
 }
 
-// field returns the bytes that a form has in base64. Whoever reads them refuses what is left of bad ones.
+// field decodes a base64 form field. It ignores errors, because the code that parses the bytes rejects truncated data.
 func field(r *http.Request, name string) []byte {
 	data, _ := base64.StdEncoding.DecodeString(r.PostFormValue(name))
 	return data

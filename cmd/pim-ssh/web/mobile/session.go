@@ -12,31 +12,32 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// A session names its person, so the page must know the name before the tap. It takes it from a cookie. Where there is
-// none, or somebody else's passkey answers, the first tap only says who is there.
+// The signed session message contains the user's name, so the server needs the name before the passkey signs. It reads
+// it from personCookie. If that is missing, or another user's passkey answers, the first tap only identifies the user
+// and a second tap logs in.
 const (
 	sessionCookie purpose[session]          = "__Host-session"
 	personCookie  purpose[statement.Person] = "__Host-person"
 	signInTicket  purpose[ticket]           = "sign-in"
 )
 
-const personCookieLife = 400 * statement.Day // browsers keep none for longer
+const personCookieLife = 400 * statement.Day // the longest cookie lifetime that browsers allow
 
-// session is a session statement with its key for reads, and the tap that signed it.
+// session is the content of sessionCookie: the session message, its key for signing reads, and the passkey's signature.
 type session struct {
 	Person statement.Person `json:"person"`
 	Draft  client.Draft     `json:"draft"`
 	Tap    client.Tap       `json:"tap"`
 }
 
-// ticket is what the page asked a passkey to sign.
+// ticket records what the server asked a passkey to sign.
 type ticket struct {
-	Person statement.Person `json:"person,omitzero"` // "": the draft is no statement, and the tap says who is there
+	Person statement.Person `json:"person,omitzero"` // "" if Draft is only a nonce, used to identify the user
 	Draft  client.Draft     `json:"draft"`
 	At     statement.Time   `json:"at"`
 }
 
-// tapLife is how many seconds a ticket lasts. Brokers file no statement that is older.
+// tapLife is how many seconds a ticket is valid. Brokers reject signed messages that are older.
 const tapLife = 60
 
 var (
@@ -53,7 +54,7 @@ func (s *server) ask(p purpose[ticket], person statement.Person, d client.Draft)
 	return reply{Challenge: d.Challenge(), Ticket: sealed}, err
 }
 
-// tapped returns the ticket that came back, and the tap on it.
+// tapped reads the ticket and the passkey's signature from a form. It rejects forged and expired tickets.
 func (s *server) tapped(p purpose[ticket], r *http.Request) (ticket, client.Tap, error) {
 	t, ok := p.open(s.sealer, r.PostFormValue("ticket"))
 	switch {
@@ -77,6 +78,7 @@ func (s *server) draftSession(_ http.ResponseWriter, r *http.Request) (reply, er
 		}
 		return s.ask(signInTicket, person, d)
 	}
+
 	nonce := make([]byte, 32)
 	if _, err := io.ReadFull(s.env.Random, nonce); err != nil {
 		return reply{}, err
@@ -96,6 +98,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 	if person != t.Person {
 		return reply{Message: "Hello, " + string(person) + ". Tap once more to log in."}, s.remember(w, person)
 	}
+
 	signed := session{person, t.Draft, tap}
 	if _, err := s.resume(r.Context(), signed); err != nil {
 		s.log.Info("refused a login", "person", person, "from", r.RemoteAddr, "error", err)
@@ -105,13 +108,14 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 	return reply{Reload: true}, errors.Join(s.remember(w, person), writeCookie(s, w, sessionCookie, signed, statement.MaxSession))
 }
 
-// whoTapped gives the same refusal for every tap that is no listed passkey's. The person whom the browser remembers does
-// not wait behind strangers.
+// whoTapped returns the user whose passkey made the signature. Every signature that matches no listed passkey gets the
+// same error. The user from the cookie is checked first, without queueing behind unauthenticated clients.
 func (s *server) whoTapped(r *http.Request, t ticket, tap client.Tap) (statement.Person, error) {
-	_ = s.chain.update(r.Context()) // if no broker answers, a listed person learns that next
+	_ = s.chain.update(r.Context()) // if the brokers are down, resume reports that
 	if t.Person != "" && s.chain.client(t.Person).StartSession(t.Draft, tap) == nil {
 		return t.Person, nil
 	}
+
 	release, err := s.admitStranger(r)
 	if err != nil {
 		return "", err
@@ -124,12 +128,14 @@ func (s *server) whoTapped(r *http.Request, t ticket, tap client.Tap) (statement
 	return person, nil
 }
 
-// resume returns a connection that reads under a session, which brokers have just accepted, and has their policy.
+// resume returns a connection that uses the session. It checks that the brokers still accept the session, and updates
+// the policy if theirs differs.
 func (s *server) resume(ctx context.Context, signed session) (*cli.Connection, error) {
 	c := s.chain.client(signed.Person)
 	if err := c.StartSession(signed.Draft, signed.Tap); err != nil {
 		return nil, errors.Join(errSignedOut, err)
 	}
+
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
@@ -141,8 +147,8 @@ func (s *server) resume(ctx context.Context, signed session) (*cli.Connection, e
 	return &cli.Connection{Env: s.env, Client: c}, err
 }
 
-// signedIn returns the connection of the browser's person, in their turn. Without a session that brokers accept now the
-// error is errSignedOut.
+// signedIn returns a connection for the logged-in user, and holds a slot in s.readers until release is called. It
+// returns errSignedOut if there is no session that the brokers accept.
 func (s *server) signedIn(r *http.Request) (c *cli.Connection, release func(), err error) {
 	signed, ok := readCookie(s, r, sessionCookie)
 	if !ok {
@@ -151,11 +157,12 @@ func (s *server) signedIn(r *http.Request) (c *cli.Connection, release func(), e
 	if release, err = s.readers.take(r.Context()); err != nil {
 		return nil, nil, err
 	}
+
 	if c, err = s.resume(r.Context(), signed); err == nil {
 		return c, release, nil
 	}
 	release()
-	if kind := broker.KindOf(err); kind == broker.Denied || kind == broker.Expired { // the next sign-in says why
+	if kind := broker.KindOf(err); kind == broker.Denied || kind == broker.Expired { // the next login shows the reason
 		err = errSignedOut
 	}
 	return nil, nil, err
@@ -187,7 +194,8 @@ func writeCookie[T any](s *server, w http.ResponseWriter, name purpose[T], value
 	return err
 }
 
-// setCookie is Lax, because people come by a link in a message. It gives an age, so the phone's clock does not matter.
+// setCookie uses SameSite=Lax, because users arrive through links in notifications. It uses Max-Age instead of Expires,
+// so that the phone's clock does not matter.
 func setCookie(w http.ResponseWriter, name, value string, life statement.Seconds) {
 	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: int(life), Secure: true, HttpOnly: true,
 		SameSite: http.SameSiteLaxMode})

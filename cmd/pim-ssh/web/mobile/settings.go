@@ -36,10 +36,12 @@ func readSettings(path string) (settings, error) {
 	if err != nil {
 		return settings{}, err
 	}
+
 	var s settings
 	if err := yamlfile.Decode(path, text, []string{"listen", "certificate", "key", "chain", "state"}, &s); err != nil {
 		return settings{}, cli.Invalid(manual, "%v", err)
 	}
+
 	s.Listen = cmp.Or(s.Listen, ":443")
 	s.State = cmp.Or(s.State, "/var/lib/pim-ssh-page")
 	if err := s.check(); err != nil {

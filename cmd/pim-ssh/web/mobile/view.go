@@ -19,7 +19,7 @@ var views = layout.Parse(files, "views.html")
 // A drawer reads what a view shows, and returns its title, body and notes.
 type drawer func(*http.Request, *cli.Connection) (layout.Page, error)
 
-// view serves what only somebody who is signed in may see. Everybody else gets the same bytes for each link.
+// view serves a page that requires a login. Anonymous clients get the same login page for every URL.
 func (s *server) view(draw drawer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), answerTimeout)
@@ -35,7 +35,8 @@ func (s *server) view(draw drawer) http.HandlerFunc {
 	}
 }
 
-// drawFor gives up the person's turn before a byte is sent, so that a slow phone holds up nobody.
+// drawFor builds a page for the logged-in user. It releases the concurrency slot before the page is sent, so that a
+// slow phone cannot block other users.
 func (s *server) drawFor(r *http.Request, draw drawer) (layout.Page, error) {
 	c, release, err := s.signedIn(r)
 	if err != nil {
@@ -46,6 +47,7 @@ func (s *server) drawFor(r *http.Request, draw drawer) (layout.Page, error) {
 	if err != nil {
 		return layout.Page{}, err
 	}
+
 	foot, err := layout.Render(views, "foot", c.Clock())
 	page.Person = string(c.Person())
 	page.Tabs = tabs(r)
@@ -85,7 +87,7 @@ func write(w http.ResponseWriter, status int, page layout.Page) {
 	layout.Write(w, status, page)
 }
 
-// unverifiedNote says how many of the things that brokers list were left out.
+// unverifiedNote returns a warning that n items were left out of a list because they failed verification.
 func unverifiedNote(n int, what string) []string {
 	if n == 0 {
 		return nil

@@ -49,7 +49,7 @@ rpm_is_installed() { # PACKAGE FILE
   [ "$(rpm -q "$1")" = "$(rpm -q -p "$2")" ]
 }
 
-# dnf would go back to an older version without a word, and wait for its lock without end.
+# rpm --test refuses a downgrade, which dnf would do silently. exit_on_lock stops dnf from waiting forever for its lock.
 rpm_install() { # FILE…
   rpm -U --test --nodeps "$@" &&
     dnf install -y --setopt=exit_on_lock=True --setopt=install_weak_deps=False "$@"
