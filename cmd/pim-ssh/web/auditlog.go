@@ -49,7 +49,10 @@ func (a *auditViews) views() []view {
 		{path: "recordings", under: "record", read: a.readRecordings, reader: a.player, scripts: []string{"playback.js"}},
 	}
 	for i := range all {
-		all[i].refusal, all[i].still, all[i].timeout, all[i].styles = unlessAuditor, true, recordTimeout, []string{"record.css"}
+		all[i].refusal = unlessAuditor
+		all[i].still = true
+		all[i].timeout = recordTimeout
+		all[i].styles = []string{"record.css"}
 	}
 	return all
 }

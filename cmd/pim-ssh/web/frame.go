@@ -56,7 +56,8 @@ func (s *server) page(title, tab string) layout.Page {
 	}
 
 	for i, t := range p.Tabs {
-		p.Tabs[i].Current, p.Tabs[i].Count = t.Link == tab, counts[t.Link]
+		p.Tabs[i].Current = t.Link == tab
+		p.Tabs[i].Count = counts[t.Link]
 	}
 	return p
 }

@@ -153,7 +153,10 @@ func (s *server) submit(ctx context.Context, c *cli.Connection, w requests.Wish,
 	}
 
 	typed := func(name string) string { return strings.TrimSpace(fields.Get(name)) }
-	w.Duration, w.Reason, w.Ticket, w.Code = typed("for"), typed("why"), typed("ticket"), typed("totp")
+	w.Duration = typed("for")
+	w.Reason = typed("why")
+	w.Ticket = typed("ticket")
+	w.Code = typed("totp")
 	r, err := requests.Ask(ctx, c, w, consent)
 	if err != nil {
 		return link{}, err

@@ -68,7 +68,9 @@ func newRoleRow(c *cli.Connection, name statement.RoleName) roleRow {
 			names = append(names, e.Who)
 		}
 	}
-	r.Eligible, r.MayRequest, r.Approvals = membersOf(doc, names), doc.Eligible(c.Person(), name), requestview.ShortApprovals(doc, name, "")
+	r.Eligible = membersOf(doc, names)
+	r.MayRequest = doc.Eligible(c.Person(), name)
+	r.Approvals = requestview.ShortApprovals(doc, name, "")
 	if r.Role.Admin == "" {
 		r.Hosts = policyfile.ShortSelector(r.Role.Hosts)
 	}

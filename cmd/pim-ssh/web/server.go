@@ -62,7 +62,8 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 	s.past = newCache(ctx, s, requests.ReadPast, every[requests.Past](5*time.Minute))
 	s.doctor = newCache(ctx, s, readDoctor, every[int](time.Minute))
 
-	s.reader, s.audit = s.newReader(), &auditViews{reader: s.newReader(), player: s.newReader()}
+	s.reader = s.newReader()
+	s.audit = &auditViews{reader: s.newReader(), player: s.newReader()}
 	s.actions.byID = map[int]action{}
 	s.asked = make(chan struct{}, 1)
 	s.setFrame(c)

@@ -77,7 +77,8 @@ func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]aler
 		if e.By != "" && (a.Person != e.By || a.Keep != (e.Outcome == alert.Keep) ||
 			!slices.Contains(a.People, e.Person)) {
 			c.Term.Warn("ignored a review decision about %s: it is not signed by a reviewer of %s", e.Person, role)
-			shown.People[i].Outcome, shown.People[i].By = alert.Open, ""
+			shown.People[i].Outcome = alert.Open
+			shown.People[i].By = ""
 		}
 	}
 	return shown.People, err
