@@ -10,7 +10,8 @@ import (
 
 // These checks find problems that give nobody a privilege.
 
-// VerifyOwnLogins finds that sshd cannot open own accounts as the policy says. It needs WithServers.
+// VerifyOwnLogins returns a finding if sshd cannot let users log in to their own accounts as the policy says. Call
+// WithServers first.
 func (h Host) VerifyOwnLogins() []finding.Finding {
 	if h.keylessMethods != "" && len(h.ListedKeyAccounts()) > 0 {
 		return []finding.Finding{finding.New(finding.OwnAccountsClosed, "sshd",
@@ -27,8 +28,9 @@ func (h Host) VerifyOwnLogins() []finding.Finding {
 			"with own_account")}
 }
 
-// VerifyLinger finds grant-only accounts that linger while their user managers are masked. This opens nothing, because
-// nothing starts by it. Anybody in a session of such an account can make it linger at any time.
+// VerifyLinger finds grant-only accounts that have lingering enabled while their user managers are masked. This is not
+// a bypass, because a masked manager starts nothing. Anyone logged in to such an account can enable lingering at any
+// time.
 func (h Host) VerifyLinger() []finding.Finding {
 	var found []finding.Finding
 	kept := h.keptManagers()

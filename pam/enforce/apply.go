@@ -17,15 +17,17 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// Apply makes the host enforce the plan. It is idempotent: the agent calls it again when the policy changes. The tool
-// that reads a file checks it first, and check sees the whole last. If a first enforcement fails or leaves a finding,
-// Apply undoes everything, so that no host is left half enforced. Later, only wrong files of ours are an error, and
-// Apply returns the findings that are left.
+// Apply makes the host enforce the plan. It is idempotent, and the agent calls it again when the policy changes. Each
+// file is validated by the tool that reads it, and check examines the whole host at the end.
+//
+// If the first enforcement fails or leaves a finding, Apply undoes everything, so that no host is left half enforced.
+// On a host that already enforces, Apply returns the remaining findings, and fails only if our own files are wrong.
 func (h Host) Apply(ctx context.Context, check Check) ([]finding.Finding, error) {
 	h, err := h.WithAccounts()
 	if err != nil {
 		return nil, err
 	}
+
 	if Enforcing() {
 		h.Plan, _ = h.WithoutRefusedExemptions() // doctor reports the refused ones
 		err := h.write(ctx, false)
@@ -38,9 +40,11 @@ func (h Host) Apply(ctx context.Context, check Check) ([]finding.Finding, error)
 		}
 		return left, err
 	}
+
 	if refused := h.refusalsBeforeWriting(ctx); len(refused) > 0 {
 		return nil, refused[0]
 	}
+
 	if err := h.write(ctx, true); err != nil {
 		return nil, errors.Join(err, h.undo(context.WithoutCancel(ctx)))
 	}
@@ -83,9 +87,9 @@ func (h Host) write(ctx context.Context, first bool) error {
 	return errors.Join(errs...)
 }
 
-// steps returns the changes in an order that keeps every moment safe: the module knows the grant-only accounts before
-// sshd and sudo ask it. Trial runs them too: so a step writes only below trialDirs, and changes what runs only through
-// systemctl.
+// steps returns the changes in an order that is safe at every point: the module learns the grant-only accounts before
+// sshd and sudo call it. Trial runs the same steps, so a step must write only below trialDirs, and must affect running
+// services only through systemctl.
 func (h Host) steps(ctx context.Context, first bool) []func() error {
 	reload := h.prepareReload(ctx, first || !h.Unattended)
 	var sshdErr error
@@ -109,7 +113,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.setCustodianLines(h.Breakglass != nil) },
 		func() error {
 			if sshdErr != nil {
-				return reload() // the keys stay, also if sshd takes our old drop-in again
+				return reload() // keep the key files, because sshd may still use our old drop-in
 			}
 			return h.ownKeys().pruneAfter(reload())
 		},
@@ -138,8 +142,8 @@ func Enforcing() bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// addModuleNames adds names before anything asks the module about them. The directory appears by a rename, so that a
-// host never enforces without names.
+// addModuleNames creates a file in EnforcingDir for each name, before anything asks the PAM module about them. The
+// first time, the directory is filled and then renamed into place, so that a host never enforces with an empty list.
 func addModuleNames(names []statement.Account) error {
 	dir := configfiles.EnforcingDir
 	if !Enforcing() {
@@ -148,6 +152,7 @@ func addModuleNames(names []statement.Account) error {
 			return err
 		}
 	}
+
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -156,14 +161,15 @@ func addModuleNames(names []statement.Account) error {
 			return err
 		}
 	}
+
 	if dir == configfiles.EnforcingDir {
 		return nil
 	}
 	return os.Rename(dir, configfiles.EnforcingDir)
 }
 
-// openConsole removes the name if the policy lets root log in at the console. It does not wait for removeModuleNames,
-// which runs only if nothing that enforce wrote is wrong, this name included.
+// openConsole removes the ConsoleRefused marker if the policy lets root log in at the console. This cannot be left to
+// removeModuleNames, which runs only when all of enforce's files are correct, including this marker.
 func (h Host) openConsole() error {
 	if h.Console == policy.ConsoleRefuses {
 		return nil

@@ -14,9 +14,9 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// authselect writes the shared PAM stacks and nsswitch.conf anew whenever it runs, so our lines must be in the selected
-// profile. It also overwrites what was edited in those files. So it runs only where they are as it made them; on other
-// hosts they are edited in place.
+// authselect regenerates the shared PAM stacks and nsswitch.conf whenever it runs, so our lines must be in the selected
+// profile. That also overwrites manual edits. So we run authselect only if the files are still as it generated them,
+// and otherwise edit them in place.
 
 const (
 	selectionFile = authselectDir + "/authselect.conf"
@@ -51,14 +51,16 @@ func settingLines(text string) []string {
 	return lines
 }
 
-// previewedFile begins each file in the output of `authselect test`.
+// previewedFile matches the heading before each file in the output of `authselect test`.
 var previewedFile = regexp.MustCompile(`(?m)^File (/\S+):.*$`)
 
-// mayRunAuthselect reports whether all files are as the selection makes them, but for our changes.
+// mayRunAuthselect reports whether running authselect would lose no manual edits: apart from our own changes, every
+// file matches what the selection generates.
 func (h Host) mayRunAuthselect(ctx context.Context, s selection) bool {
 	if s.profile == "" {
 		return false
 	}
+
 	out, err := h.run(ctx, configfiles.Authselect, append([]string{"test", s.profile}, s.features...)...)
 	files := previewedFile.FindAllStringSubmatch(string(out), -1)
 	contents := previewedFile.Split(string(out), -1)
@@ -72,7 +74,8 @@ func (h Host) mayRunAuthselect(ctx context.Context, s selection) bool {
 	return err == nil && len(files) > 0
 }
 
-// selectProfile needs --force because authselect 1.2 refuses files from which somebody removed our lines.
+// selectProfile runs `authselect select`. It passes --force because authselect 1.2 refuses to overwrite files from
+// which somebody removed our lines.
 func (h Host) selectProfile(ctx context.Context, name string, features []string) error {
 	args := slices.Concat([]string{"select", name}, features, []string{"--force", "--nobackup", "--quiet"})
 	if _, err := h.run(ctx, configfiles.Authselect, args...); err != nil {
@@ -81,8 +84,9 @@ func (h Host) selectProfile(ctx context.Context, name string, features []string)
 	return nil
 }
 
-// newBase returns the profile that ours must become a copy of: another one that is selected, or its base after a change.
-// Such a change counts once authselect has run, because somebody may still be editing.
+// newBase reports whether our profile must be copied again, and from which profile. That is the case if another profile
+// is selected, or if our base profile has changed. A change to the base is ignored until authselect has run, because
+// somebody may still be editing it.
 func (s selection) newBase() (name string, base profile, is bool) {
 	if s.profile != ourProfile {
 		base, err := readProfile(s.profile)
@@ -97,6 +101,7 @@ func (h Host) addWithAuthselect(ctx context.Context, inside bool) error {
 	s := readSelection()
 	mayRun := h.mayRunAuthselect(ctx, s)
 	_, _, outdated := s.newBase()
+
 	var errs []error
 	if inside {
 		errs = append(errs, h.addUserManagerLine())
@@ -106,6 +111,7 @@ func (h Host) addWithAuthselect(ctx context.Context, inside bool) error {
 			return err
 		}
 	}
+
 	if mayRun && (outdated || len(h.lackingOurChanges(inside)) > 0) {
 		errs = append(errs, h.selectProfile(ctx, ourProfile, s.features))
 	}
@@ -154,6 +160,7 @@ func (h Host) lackingOurChanges(inside bool) []string {
 func (h Host) removeWithAuthselect(ctx context.Context) error {
 	s := readSelection()
 	mayRun := h.mayRunAuthselect(ctx, s)
+
 	errs := []error{h.removeUserManagerLine(), editStacks(customTemplates(), withoutOurChanges)}
 	next := s.profile
 	if o, _, follows := readOrigin(); follows && s.profile == ourProfile {
@@ -164,6 +171,7 @@ func (h Host) removeWithAuthselect(ctx context.Context) error {
 			return strings.Replace(text, ourProfile, next, 1)
 		}))
 	}
+
 	errs = append(errs, editStacks(h.generatedFiles(), withoutOurChanges))
 	if err := errors.Join(errs...); err != nil || next == ourProfile {
 		return err
@@ -171,8 +179,8 @@ func (h Host) removeWithAuthselect(ctx context.Context) error {
 	return removeOurProfile()
 }
 
-// verifyAuthselect finds what addWithAuthselect would change. The agent repairs these findings, because joining a
-// domain selects a profile, and nobody could log in with a grant to repair it.
+// verifyAuthselect finds what addWithAuthselect would change. The agent repairs these findings itself: joining a domain
+// selects another profile, and after that nobody could log in with a grant to fix the host.
 func (h Host) verifyAuthselect() []finding.Finding {
 	if h.Platform.PAM.Tool != configfiles.Authselect {
 		return nil
@@ -182,6 +190,7 @@ func (h Host) verifyAuthselect() []finding.Finding {
 		found = append(found, finding.New(finding.FileChanged, file,
 			file+" is missing pim-ssh's changes: the file was edited, or a different authselect profile was selected", RunEnforce))
 	}
+
 	if s := readSelection(); s.profile == ourProfile {
 		if name, _, outdated := s.newBase(); outdated {
 			found = append(found, finding.New(finding.FileChanged, ourProfileDir,

@@ -18,17 +18,18 @@ import (
 
 const (
 	authselectDir = "/etc/authselect"
-	// ourProfile is a copy of the profile that the administrator selected, its base, with our lines.
+	// ourProfile is a copy of the profile that the administrator selected (the base profile), with our lines added.
 	ourProfile    = "custom/pim-ssh"
 	ourProfileDir = authselectDir + "/" + ourProfile
-	// originFile lies in our profile. It has the name of the base, and the digest of its templates when they were copied.
+	// originFile is a file in our profile. It holds the base profile's name, and the digest of its templates when they
+	// were copied.
 	originFile = "based-on"
 )
 
 // profile is an authselect profile without our changes.
 type profile struct {
-	templates map[string]string // by the names of their files
-	changedAt time.Time         // of the newest
+	templates map[string]string // keyed by file name
+	changedAt time.Time         // the newest modification time of any template
 }
 
 // readProfile looks for a profile where authselect does.
@@ -40,10 +41,12 @@ func readProfile(name string) (profile, error) {
 			dir = "/usr/share/authselect/default/" + name
 		}
 	}
+
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return profile{}, err
 	}
+
 	p := profile{templates: map[string]string{}}
 	for _, file := range files {
 		path := filepath.Join(dir, file.Name())
@@ -74,11 +77,11 @@ func (p profile) digest() string {
 // origin is the content of originFile.
 type origin struct{ base, digest string }
 
-// readOrigin returns what our profile was copied from, and that profile as it is now. It returns false if the base is
-// gone, or if somebody edited our copy, as hardening roles edit any custom profile that is selected. The copy is then
-// the only one with the administrator's settings.
+// readOrigin returns where our profile was copied from, and the current state of that base profile. It returns false if
+// the base is gone or if somebody edited our copy, as hardening scripts do with whichever custom profile is selected.
+// In both cases only our copy has the administrator's settings.
 func readOrigin() (origin, profile, bool) {
-	text, _ := os.ReadFile(filepath.Join(ourProfileDir, originFile)) // without it no digest matches
+	text, _ := os.ReadFile(filepath.Join(ourProfileDir, originFile)) // if the file is missing, no digest matches
 	var o origin
 	o.base, o.digest, _ = strings.Cut(strings.TrimSpace(string(text)), "\n")
 	ours, err := readProfile(ourProfile)
@@ -89,7 +92,7 @@ func readOrigin() (origin, profile, bool) {
 	return o, base, err == nil
 }
 
-// writeOurProfile makes our profile a copy of this one, with our changes.
+// writeOurProfile replaces our profile with a copy of p that has our changes.
 func (h Host) writeOurProfile(p profile, inside bool) error {
 	var errs []error
 	for name, text := range p.templates {
@@ -104,7 +107,8 @@ func (h Host) writeOurProfile(p profile, inside bool) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// removeOurProfile keeps the profile if another one links to its templates: authselect would write empty stacks.
+// removeOurProfile deletes our profile, unless another profile has symlinks to its templates. With dangling links,
+// authselect would write empty stacks.
 func removeOurProfile() error {
 	for _, file := range customTemplates() {
 		target, err := filepath.EvalSymlinks(file)
@@ -120,13 +124,15 @@ func customTemplates() []string {
 	return files
 }
 
-// sssLast matches the line of the feature with-sudo. sudo obeys the last rule that matches, so SSSD's would override our
-// rule that denies everything. While the host enforces they come first, and give as little as older rules in files.
+// sssLast matches the nsswitch.conf line that authselect's with-sudo feature writes. sudo obeys the last matching rule,
+// so SSSD's rules would override our deny-all rule. While the host enforces, we put SSSD first, so that its rules are
+// overridden like the existing rules in files.
 var sssLast = regexp.MustCompile(`(?m)^(sudoers:[ \t]+)files sss([ \t]*(\{.*)?)$`)
 
 const sssFirst = "sss files # pim-ssh swapped: files sss"
 
-// withOurChanges changes a template, or the file that is made of it. With inside, the host enforces.
+// withOurChanges applies our changes to a template, or to the file generated from it. inside is true if the host
+// enforces.
 func (h Host) withOurChanges(name, text string, inside bool) string {
 	switch {
 	case slices.Contains(h.Platform.PAM.Generated, name):

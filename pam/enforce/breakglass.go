@@ -21,22 +21,24 @@ func (h Host) writeBreakglass(ctx context.Context) error {
 		err = errors.Join(err, os.MkdirAll(dir, 0o700))
 	}
 	err = errors.Join(err, WriteFile(configfiles.CustodianKeysFile, h.CustodianKeys(), 0o644)) // sshd reads it as the account
+
 	if have, _ := os.ReadFile(configfiles.BreakglassUnitFile); string(have) == h.BreakglassUnit() {
 		return err
 	}
 	return errors.Join(err, WriteFile(configfiles.BreakglassUnitFile, h.BreakglassUnit(), 0o644), h.reloadUnits(ctx))
 }
 
-// removeBreakglass removes everything but entries and recordings.
+// removeBreakglass removes the break-glass configuration. It keeps the session logs and recordings.
 func (h Host) removeBreakglass(ctx context.Context) error {
 	errs := []error{atomicfile.RemoveNoSync(configfiles.CustodianKeysFile), h.removeAccount(ctx)}
 	text, err := os.ReadFile(configfiles.BreakglassUnitFile)
 	if err != nil {
 		return errors.Join(errs...)
 	}
+
 	v2, _ := filepath.Glob("/sys/fs/cgroup/system.slice/pim-breakglass@*")
 	hybrid, _ := filepath.Glob("/sys/fs/cgroup/*/system.slice/pim-breakglass@*")
-	if len(v2)+len(hybrid) > 0 { // open sessions keep their end
+	if len(v2)+len(hybrid) > 0 { // keep the unit in /run, so that open sessions still expire
 		errs = append(errs, WriteFile("/run/systemd/system/"+filepath.Base(configfiles.BreakglassUnitFile), string(text), 0o644))
 	}
 	return errors.Join(append(errs, atomicfile.RemoveNoSync(configfiles.BreakglassUnitFile), h.reloadUnits(ctx))...)

@@ -34,10 +34,11 @@ func (h Host) verifyCustodianKeys() []finding.Finding {
 	return nil
 }
 
-// verifyEntryFiles checks the program that custodians need to enter, and the directories of entries and recordings.
+// verifyEntryFiles checks the program that break-glass logins need, and the directories for their logs and recordings.
 func (h Host) verifyEntryFiles() []finding.Finding {
 	var found []finding.Finding
 	enter := h.Platform.EnterProgram()
+
 	packages := h.Platform.Packages
 	if info, err := os.Stat(enter); err != nil || info.Mode()&0o100 == 0 {
 		found = append(found, finding.New(finding.BreakglassProgram, enter,
@@ -52,12 +53,14 @@ func (h Host) verifyEntryFiles() []finding.Finding {
 	return found
 }
 
-// verifySessionUnit checks the unit as systemd has loaded it, because a drop-in could remove its end.
+// verifySessionUnit checks the break-glass unit as systemd has loaded it, because a drop-in could remove its time
+// limit.
 func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	found := func(why string) []finding.Finding {
 		return []finding.Finding{finding.New(finding.BreakglassUnit, configfiles.BreakglassUnitFile,
 			"break-glass sessions would have no time limit: "+why, RunEnforce)}
 	}
+
 	text, err := os.ReadFile(configfiles.BreakglassUnitFile)
 	if err != nil {
 		return found(err.Error())
@@ -65,10 +68,12 @@ func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	if string(text) != h.BreakglassUnit() {
 		return found(configfiles.BreakglassUnitFile + " was changed")
 	}
+
 	unit, err := h.loadedSessionUnit(ctx)
 	if err != nil {
 		return found(err.Error())
 	}
+
 	overruled := func(why, next string) []finding.Finding {
 		return []finding.Finding{finding.NewAbout(finding.AboutOthersFiles, finding.BreakglassUnit,
 			configfiles.BreakglassUnitFile, "systemd has not loaded "+configfiles.BreakglassUnitFile+" as pim-hostd wrote it: "+why, next)}
@@ -85,8 +90,8 @@ func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	return nil
 }
 
-// loadedSessionUnit returns the properties of the unit. In a trial systemd does not see it, so it returns those that
-// the files would give.
+// loadedSessionUnit returns the properties of the break-glass unit. In a dry run systemd cannot see the unit, so the
+// properties are derived from the files.
 func (h Host) loadedSessionUnit(ctx context.Context) (map[string]any, error) {
 	if !h.trial {
 		return units.Properties(ctx, "pim-breakglass@0-0.service")

@@ -19,7 +19,7 @@ import (
 type Change struct {
 	Kind  ChangeKind `json:"kind"`
 	Where string     `json:"where"` // a file
-	What  string     `json:"what"`  // for people
+	What  string     `json:"what"`  // a human-readable description
 }
 
 // ChangeKind says what changes.
@@ -30,12 +30,12 @@ const (
 	FileCreated ChangeKind = "file_created"
 	FileEdited  ChangeKind = "file_edited"
 	FileRemoved ChangeKind = "file_removed"
-	SSHDSetting ChangeKind = "sshd_setting" // a setting of the host no longer holds for some accounts
-	SudoRule    ChangeKind = "sudo_rule"    // a rule of the host no longer gives anything
+	SSHDSetting ChangeKind = "sshd_setting" // an existing setting no longer applies to some accounts
+	SudoRule    ChangeKind = "sudo_rule"    // an existing sudo rule stops working
 )
 
-// changedFiles compares the files that were written to an overlay on dir with those below it. Tools write some files
-// again as they were.
+// changedFiles compares the upper layer of the overlay on dir with the original files. It compares contents, because
+// tools rewrite some files unchanged.
 func changedFiles(dir, upper string, below *os.Root) ([]Change, error) {
 	var changes []Change
 	err := fs.WalkDir(os.DirFS(upper), ".", func(name string, entry fs.DirEntry, err error) error {
@@ -44,10 +44,10 @@ func changedFiles(dir, upper string, below *os.Root) ([]Change, error) {
 		}
 		path := filepath.Join(dir, name)
 		_, missing := below.Lstat(name)
-		before, _ := below.ReadFile(name) // what cannot be read counts as empty
+		before, _ := below.ReadFile(name) // an unreadable file is treated as empty
 		after, _ := os.ReadFile(path)
 		switch {
-		case entry.Type()&fs.ModeCharDevice != 0: // how an overlay hides a file
+		case entry.Type()&fs.ModeCharDevice != 0: // an overlayfs whiteout, which marks a deleted file
 			changes = append(changes, Change{FileRemoved, path, "is removed"})
 		case errors.Is(missing, fs.ErrNotExist):
 			changes = append(changes, Change{FileCreated, path, "is created"})
@@ -59,7 +59,7 @@ func changedFiles(dir, upper string, below *os.Root) ([]Change, error) {
 	return changes, err
 }
 
-// Changes lists for people what a first enforcement changes.
+// Changes returns a human-readable list of what a first enforcement changes.
 func (h Host) Changes() []string {
 	files := []string{configfiles.SSHDDropIn, configfiles.CAFile, configfiles.SudoersDropIn, "the PAM stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
 		"the systemd user managers of accounts that require a grant (masked)"}
@@ -75,8 +75,8 @@ func (h Host) Changes() []string {
 	return files
 }
 
-// Overrides lists the administrator's settings that our drop-in replaces for some accounts. It leaves out what we only
-// turn off.
+// Overrides lists the administrator's sshd settings that our drop-in replaces for some accounts. It omits those that we
+// simply set to "no".
 func (h Host) Overrides(ctx context.Context) []Change {
 	return h.overrides(hostSettings(sshd.Find(ctx, h.Platform).Servers))
 }
@@ -94,6 +94,7 @@ func (h Host) overrides(own sshd.Config) []Change {
 			}
 		}
 	}
+
 	compare(h.GlobalSettings(), "all accounts: it becomes VERBOSE")
 	if len(h.GrantOnly) > 0 {
 		compare(h.GrantOnlySettings(), "accounts that require a grant")
@@ -105,7 +106,7 @@ func (h Host) overrides(own sshd.Config) []Change {
 	return changes
 }
 
-// ManagersInUse says for people what StopServices would stop, by account.
+// ManagersInUse describes, for each account, the user manager that StopServices would stop.
 func (h Host) ManagersInUse() map[string]string {
 	lines := map[string]string{}
 	for _, f := range h.userServices() {

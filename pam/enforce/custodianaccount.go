@@ -15,8 +15,8 @@ const accountNote = "pim-ssh break-glass"
 
 const accountShell = "/bin/bash"
 
-// withoutTakenAccount drops the custodians if the account breakglass belongs to somebody else, in passwd or in a
-// directory: it must not get our sudo rule and sshd settings.
+// withoutTakenAccount turns break-glass off if an account named breakglass exists, locally or in a directory, that
+// pim-ssh did not create. Such an account must not get our sudo rule and sshd settings.
 func (h Host) withoutTakenAccount() Host {
 	if h.Breakglass == nil {
 		return h
@@ -49,8 +49,8 @@ func (h Host) makeAccount(ctx context.Context) error {
 	return err
 }
 
-// removeAccount removes our account, even while somebody who entered by it is still there. What they started as root
-// continues.
+// removeAccount removes the breakglass account if we created it, even while somebody is logged in to it. Processes that
+// they started as root keep running.
 func (h Host) removeAccount(ctx context.Context) error {
 	passwd, err := system.ReadPasswd(system.PasswdFile)
 	if err != nil {

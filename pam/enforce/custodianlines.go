@@ -9,8 +9,8 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// custodianStacks are the PAM services and phases that custodians pass. The session phase of sudo needs no line,
-// because it cannot keep them out.
+// custodianStacks are the PAM services and phases that a break-glass login goes through. sudo's session phase needs no
+// line, because it cannot lock custodians out.
 var custodianStacks = []struct {
 	file   string
 	phases []string
@@ -34,6 +34,7 @@ func (h Host) setCustodianLines(wanted bool) error {
 		if err != nil {
 			return err
 		}
+
 		lines := slices.DeleteFunc(slices.Collect(strings.Lines(string(text))), isCustodianLine)
 		for _, phase := range s.phases {
 			if i := h.firstOf(phase, lines); i >= 0 && wanted {
@@ -47,7 +48,7 @@ func (h Host) setCustodianLines(wanted bool) error {
 	return nil
 }
 
-// begins reports whether a line belongs to a phase, or includes lines of it.
+// begins reports whether a PAM line belongs to the phase, or includes the phase's shared stack.
 func (h Host) begins(phase, line string) bool {
 	words := strings.Fields(strings.ToLower(line))
 	pam := h.Platform.PAM
@@ -72,6 +73,7 @@ func (h Host) verifyCustodianStacks() []finding.Finding {
 			found = append(found, finding.CannotRead(s.file, err)...)
 			continue
 		}
+
 		lines := slices.Collect(strings.Lines(string(text)))
 		for _, phase := range s.phases {
 			if i := h.firstOf(phase, lines); i < 0 || lines[i] != configfiles.CustodianLine(phase) {

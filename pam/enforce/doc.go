@@ -3,7 +3,7 @@
 //
 // It replaces files only by renaming, has each tool validate its own file, and rolls back a first enforcement if a
 // check fails. In files that belong to others, it changes only lines in cron.deny, at.deny and PAM services. Package
-// plan says what to write, and package doctor finds other ways into the host.
+// configfiles says what to write, and package doctor finds other ways into the host.
 //
 // Read host.go first, then apply.go (the order of the changes, and how they are undone) and verify.go.
 package enforce

@@ -21,15 +21,15 @@ type Host struct {
 
 	passwd         system.Passwd
 	uids           map[statement.Account]uint32
-	accountTaken   bool   // the account breakglass belongs to somebody else, so there are no custodians here
+	accountTaken   bool   // somebody else owns the breakglass account, so break-glass is off
 	keylessMethods string // see methodsWithoutKey
 	trial          bool   // files are written to an overlay, and systemd is told nothing
 }
 
-// A Check returns all findings about a host on which a plan has been written. doctor.Findings is one.
+// A Check returns all findings about a host after a plan has been written to it. doctor.Findings is an example.
 type Check func(context.Context, Host) []finding.Finding
 
-// WithAccounts reads the machine's accounts as they are now, and fits the plan to them. The Verify methods need that.
+// WithAccounts reads the machine's current accounts and adapts the plan to them. Call it before any Verify method.
 func (h Host) WithAccounts() (Host, error) {
 	passwd, err := system.ReadPasswd(system.PasswdFile)
 	if err != nil {
@@ -44,7 +44,7 @@ func (h Host) withPasswd(passwd system.Passwd) Host {
 	h.passwd = passwd
 	h.uids = map[statement.Account]uint32{}
 	for _, a := range passwd {
-		if name, err := statement.ParseAccount(a.Name); err == nil { // no policy and no Match can have other names
+		if name, err := statement.ParseAccount(a.Name); err == nil { // an invalid name cannot appear in a policy or a Match block
 			h.uids[name] = a.UID
 		}
 	}
@@ -52,7 +52,7 @@ func (h Host) withPasswd(passwd system.Passwd) Host {
 	return h.withoutTakenAccount()
 }
 
-// OtherAccounts returns the local accounts that also open without a grant, sorted.
+// OtherAccounts returns the local accounts that do not require a grant, sorted.
 func (h Host) OtherAccounts() []statement.Account {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.uids)), func(a statement.Account) bool {
 		return slices.Contains(h.GrantOnly, a)

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// WithServers fits the plan to what an administrator has set for these sshds.
+// WithServers adapts the plan to the administrator's own settings for these sshd servers.
 func (h Host) WithServers(servers []sshd.Server) Host {
 	return h.withSettings(hostSettings(servers))
 }
@@ -30,7 +30,7 @@ func (h Host) withSettings(own sshd.Config) Host {
 func hostSettings(servers []sshd.Server) sshd.Config {
 	var own sshd.Config
 	for _, s := range servers {
-		config, _ := sshd.ReadConfig(s.ConfigFile()) // doctor reports one that cannot be read
+		config, _ := sshd.ReadConfig(s.ConfigFile()) // doctor reports an unreadable configuration
 		for _, d := range append(s.Options(), config...) {
 			if d.File != configfiles.SSHDDropIn && !slices.Contains(own, d) {
 				own = append(own, d)
@@ -40,7 +40,7 @@ func hostSettings(servers []sshd.Server) sshd.Config {
 	return own
 }
 
-// dropInMode returns the mode of our drop-ins for sshd: nobody reads them who may not read sshd_config.
+// dropInMode returns the file mode for our sshd drop-ins, which makes them no more readable than sshd_config.
 func dropInMode() fs.FileMode {
 	info, err := os.Stat(configfiles.SSHDConfig)
 	if err != nil {

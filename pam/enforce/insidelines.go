@@ -8,8 +8,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// ownStacks returns the PAM files that may call pam_systemd themselves. It leaves out the generated ones and that
-// of the user manager.
+// ownStacks returns the PAM files that may call pam_systemd directly. It omits generated files and systemd-user.
 func (h Host) ownStacks() []string {
 	files, _ := filepath.Glob(configfiles.PAMDir + "/*") // the pattern is valid
 	return slices.DeleteFunc(files, func(path string) bool {
@@ -22,7 +21,7 @@ func (h Host) ownStacks() []string {
 	})
 }
 
-// addInsideLines puts our line before every pam_systemd line of these files.
+// addInsideLines puts InsideLine before every pam_systemd line in ownStacks.
 func (h Host) addInsideLines() error { return editStacks(h.ownStacks(), configfiles.WithInsideLines) }
 
 // removeOurLines removes exactly our lines, and our change to user_readenv.

@@ -13,11 +13,11 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// keyDir is a directory with root's authorized_keys for some accounts. Without files it does not exist.
+// keyDir is a root-owned directory with one authorized_keys file per account. It is removed when it has no files.
 type keyDir struct {
 	path   string
 	files  map[statement.Account]string
-	source string // what the files follow, for people
+	source string // where the keys come from, for messages
 }
 
 func (h Host) exemptKeys() keyDir {
@@ -27,7 +27,7 @@ func (h Host) exemptKeys() keyDir {
 // write makes the directory hold its files and no others.
 func (d keyDir) write() error { return errors.Join(d.prune(), d.add()) }
 
-// add writes the files. sshd reads them as the account.
+// add writes the files. They are world-readable, because sshd reads them as the account that logs in.
 func (d keyDir) add() error {
 	if len(d.files) == 0 {
 		return nil
@@ -36,10 +36,10 @@ func (d keyDir) add() error {
 	for account, text := range d.files {
 		errs = append(errs, WriteFile(filepath.Join(d.path, string(account)), text, 0o644))
 	}
-	return errors.Join(append(errs, os.Chmod(d.path, 0o755))...) // whatever root's umask is
+	return errors.Join(append(errs, os.Chmod(d.path, 0o755))...) // override root's umask
 }
 
-// prune removes all else.
+// prune removes everything from the directory that is not in d.files.
 func (d keyDir) prune() error {
 	if len(d.files) == 0 {
 		return os.RemoveAll(d.path)
@@ -52,7 +52,8 @@ func (d keyDir) prune() error {
 	return errors.Join(errs...)
 }
 
-// pruneAfter prunes if sshd has taken its new configuration. Until then it may look nowhere else for an account's keys.
+// pruneAfter prunes only if sshd reloaded successfully. Under its old configuration, this directory may be the only
+// place where sshd looks for an account's keys.
 func (d keyDir) pruneAfter(reloadErr error) error {
 	if reloadErr != nil {
 		return reloadErr
@@ -87,6 +88,7 @@ func (d keyDir) verify() []finding.Finding {
 			wrong = append(wrong, path)
 		}
 	}
+
 	var found []finding.Finding
 	for _, path := range wrong {
 		found = append(found, finding.New(finding.FileChanged, path, path+" differs from "+d.source, RunEnforce))

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// MissingMechanisms returns a finding for each thing that the kernel or systemd lacks, and that has no fallback. It
-// tries each one and reads no version, because vendors backport.
+// MissingMechanisms returns a finding for each required kernel or systemd feature that is missing. It probes the
+// features instead of comparing versions, because vendors backport them.
 func MissingMechanisms(ctx context.Context) []finding.Finding {
 	return slices.Concat(probePidfds(), probeUnits(ctx))
 }
@@ -51,8 +51,8 @@ func probeUnits(ctx context.Context) []finding.Finding {
 	return nil
 }
 
-// checkMergedUsr refuses a machine on which /bin and /lib are not those of /usr. Our module is installed below /usr,
-// where libpam would not find it, and a stack with a missing module refuses everybody.
+// checkMergedUsr fails unless /bin and /lib are the same directories as /usr/bin and /usr/lib. Our module is installed
+// below /usr, so libpam would otherwise not find it, and a stack with a missing module refuses everybody.
 func checkMergedUsr() error {
 	for _, dir := range []string{"/bin", "/lib"} {
 		outer, errOuter := os.Stat(dir)

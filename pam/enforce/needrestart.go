@@ -8,14 +8,14 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// writeNeedrestart writes the drop-in also where needrestart is not installed yet.
+// writeNeedrestart writes the needrestart drop-in, even if needrestart is not installed yet.
 func writeNeedrestart() error {
 	return WriteFile(configfiles.NeedrestartDropIn, configfiles.Needrestart, 0o644)
 }
 
 func removeNeedrestart() error {
 	err := atomicfile.RemoveNoSync(configfiles.NeedrestartDropIn)
-	if dir := filepath.Dir(configfiles.NeedrestartDropIn); os.Remove(dir) == nil { // only needrestart's own are not empty
+	if dir := filepath.Dir(configfiles.NeedrestartDropIn); os.Remove(dir) == nil { // fails if needrestart has files of its own there
 		os.Remove(filepath.Dir(dir))
 	}
 	return err

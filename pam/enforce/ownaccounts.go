@@ -16,8 +16,8 @@ func (h Host) ownKeys() keyDir {
 	return keyDir{configfiles.OwnKeysDir, h.OwnKeyFiles(), "the keys that the policy lists"}
 }
 
-// RemoveKeysOfMade does for an account that has just been made what the next Apply would do, so that doctor finds
-// nothing.
+// RemoveKeysOfMade empties the key file of an account that the host has just created. The next Apply would do the same,
+// but doctor would report the file until then.
 func RemoveKeysOfMade(account statement.Account) error {
 	made, err := accounts.Machine.Made()
 	path := filepath.Join(configfiles.OwnKeysDir, string(account))
@@ -28,8 +28,8 @@ func RemoveKeysOfMade(account statement.Account) error {
 	return WriteFile(path, configfiles.NoKeys, 0o644)
 }
 
-// ownCertificates returns where the administrator has set one of the plan's CertificateSettings, or "". Outside of a
-// Match, none is the default and yields to ours.
+// ownCertificates returns where the administrator has set one of the plan's CertificateSettings, or "". It ignores the
+// value "none" outside a Match block, which is the default and which our settings override.
 func (h Host) ownCertificates(own sshd.Config) string {
 	for _, d := range own {
 		isOfCertificates := slices.ContainsFunc(h.CertificateSettings(), func(s configfiles.Setting) bool {
@@ -42,15 +42,15 @@ func (h Host) ownCertificates(own sshd.Config) string {
 	return ""
 }
 
-// demandsMethods reports whether the administrator has set AuthenticationMethods for any login. Ours would then replace
-// it, and even a single method may be two factors.
+// demandsMethods reports whether the administrator has set AuthenticationMethods for any login. We must not override
+// that setting, because even a single method may implement MFA.
 func demandsMethods(own sshd.Config) bool {
 	return slices.ContainsFunc(own, func(d sshd.Directive) bool {
 		return d.Keyword == "authenticationmethods" && d.Value != "any"
 	})
 }
 
-// methodsWithoutKey returns where the administrator's AuthenticationMethods for all accounts takes no key, or "".
+// methodsWithoutKey returns the location of a global AuthenticationMethods setting that excludes public keys, or "".
 func methodsWithoutKey(own sshd.Config) string {
 	at := slices.IndexFunc(own, func(d sshd.Directive) bool { return d.Keyword == "authenticationmethods" && d.Match == "" })
 	if at < 0 || own[at].Value == "any" || strings.Contains(own[at].Value, "publickey") {

@@ -38,7 +38,7 @@ func (h Host) disableProfiles(ctx context.Context) error {
 // callsOurModule matches a PAM file that names our module outside of a comment.
 var callsOurModule = regexp.MustCompile(`(?m)^[^#\n]*pam_pim\.so`)
 
-// verifyReleased checks that no PAM service calls our module. Lines that somebody else wrote are left to them.
+// verifyReleased checks that no PAM service calls our module. Lines that somebody else wrote are reported, not removed.
 func (h Host) verifyReleased() error {
 	files, _ := filepath.Glob(configfiles.PAMDir + "/*") // the pattern is valid
 	var calling []string
@@ -51,6 +51,7 @@ func (h Host) verifyReleased() error {
 			calling = append(calling, path)
 		}
 	}
+
 	if len(calling) == 0 {
 		return nil
 	}

@@ -11,17 +11,18 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// penalties returns the drop-in, or "" if sshd has no penalties or the host has its own setting for them.
+// penalties returns the text of the PerSourcePenalties drop-in, or "" if sshd lacks that feature or the administrator
+// has configured it.
 func (h Host) penalties() string {
-	program, err := system.ReadRegular(h.Platform.SSH.SessionProgram) // it came with the penalties, in OpenSSH 9.8
-	config, _ := sshd.ReadConfig(configfiles.SSHDConfig)              // doctor reports one that cannot be read
+	program, err := system.ReadRegular(h.Platform.SSH.SessionProgram) // sshd-session and penalties both arrived in OpenSSH 9.8
+	config, _ := sshd.ReadConfig(configfiles.SSHDConfig)              // doctor reports an unreadable configuration
 	hasOwn := slices.ContainsFunc(config, func(d sshd.Directive) bool {
 		return strings.HasPrefix(d.Keyword, "persourcepenalt") && d.File != configfiles.PenaltiesDropIn
 	})
 	switch {
 	case err != nil, hasOwn:
 		return ""
-	case bytes.Contains(program, []byte("invaliduser:")): // from 10.3; an older sshd would not start with it
+	case bytes.Contains(program, []byte("invaliduser:")): // new in 10.3; an older sshd refuses to start with this option
 		return strings.Replace(configfiles.Penalties, "authfail", "invaliduser:0s authfail", 1)
 	}
 	return configfiles.Penalties

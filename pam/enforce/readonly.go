@@ -16,10 +16,12 @@ func makeMountsReadOnly() error {
 	if unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, &readOnly) == nil {
 		return nil
 	}
+
 	// Linux before 5.12 lacks that call, and a container's filter may refuse it with any error.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("cannot make mounts private: %w", err)
 	}
+
 	table, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return err
@@ -33,13 +35,13 @@ func makeMountsReadOnly() error {
 	return nil
 }
 
-// unreachable are the errors for a mount that no path of ours leads into: another mount covers it, it is another user's
-// FUSE, or its server is gone.
+// unreachable lists the errors for a mount that we cannot reach by any path, because another mount covers it, it is
+// another user's FUSE mount, or its server is gone.
 var unreachable = []error{unix.ENOENT, unix.ENOTDIR, unix.EINVAL, unix.EACCES, unix.ESTALE, unix.ENOTCONN}
 
 type mount struct {
 	point string
-	flags uintptr // those that a remount would clear
+	flags uintptr // the flags that a remount clears unless they are passed again
 }
 
 var mountFlags = map[string]uintptr{"nosuid": unix.MS_NOSUID, "nodev": unix.MS_NODEV, "noexec": unix.MS_NOEXEC,

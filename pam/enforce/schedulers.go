@@ -17,20 +17,20 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// denyFiles are read by at and crontab: one account per line. They count only if there is no allow file.
+// denyFiles list the accounts that crontab and at refuse, one per line. Each is ignored if its allow file exists.
 var denyFiles = []string{"/etc/cron.deny", atDeny}
 
 const atDeny = "/etc/at.deny"
 
-// undoFile saves an undo.
+// undoFile holds the undo struct as JSON.
 const undoFile = "/var/lib/pim-ssh/host/enforce.json"
 
-// undo is what lockSchedulers changed in files of others, so that exactly this can be undone.
+// undo lists the changes that lockSchedulers made to files that we do not own, so that exactly those can be reverted.
 type undo struct {
 	Deny    map[string][]string `json:"deny"`    // file → lines added
-	Created []string            `json:"created"` // files that were not there
-	Masked  []string            `json:"masked"`  // units
-	Linger  []string            `json:"linger"`  // accounts that lingered
+	Created []string            `json:"created"` // files that we created
+	Masked  []string            `json:"masked"`  // units that we masked
+	Linger  []string            `json:"linger"`  // accounts that had lingering enabled
 }
 
 // lockSchedulers disables everything that starts processes outside a grant's unit: the user manager, lingering, cron
@@ -40,18 +40,21 @@ func (h Host) lockSchedulers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.Index(u.Created, atDeny); i >= 0 { // by version 0.1.0
+
+	if i := slices.Index(u.Created, atDeny); i >= 0 { // version 0.1.0 created at.deny; remove it again
 		if err := removeDenied(atDeny, u.Deny[atDeny], true); err != nil {
 			return err
 		}
 		u.Created = slices.Delete(u.Created, i, i+1)
 		delete(u.Deny, atDeny)
 	}
+
 	for _, file := range denyFiles {
 		if err := h.denyIn(file, &u); err != nil {
 			return err
 		}
 	}
+
 	if err := h.unmaskAccepted(ctx, &u); err != nil {
 		return err
 	}
@@ -83,8 +86,9 @@ func (h Host) denyIn(file string, u *undo) error {
 					"remove "+string(a)+" from "+allow)
 			}
 		}
-		return nil // the deny file does not count, and hardening may forbid one
+		return nil // the allow file overrides the deny file, which hardening rules may forbid anyway
 	}
+
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -95,6 +99,7 @@ func (h Host) denyIn(file string, u *undo) error {
 	if err != nil && !slices.Contains(u.Created, file) {
 		u.Created = append(u.Created, file)
 	}
+
 	have := strings.Fields(string(text))
 	ours := ""
 	for _, a := range grantOnly {
@@ -106,7 +111,9 @@ func (h Host) denyIn(file string, u *undo) error {
 			u.Deny[file] = append(u.Deny[file], string(a))
 		}
 	}
-	// Saved before the file changes. After a crash in between, removing a line that is not there does no harm.
+
+	// Save the undo data before changing the file. A crash in between is harmless, because removing a missing line does
+	// nothing.
 	if err := writeUndo(*u); err != nil {
 		return err
 	}
@@ -122,6 +129,7 @@ func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
 		if !h.acceptsManager(account) || !slices.Contains(u.Masked, unit) {
 			continue
 		}
+
 		if err := h.changeUnits(ctx, "unmask", unit); err != nil {
 			return err
 		}
@@ -130,6 +138,7 @@ func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
 				return err
 			}
 		}
+
 		u.Masked = slices.DeleteFunc(u.Masked, func(masked string) bool { return masked == unit })
 		u.Linger = slices.DeleteFunc(u.Linger, func(lingered string) bool { return lingered == account })
 	}
@@ -146,7 +155,9 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 		if kept[unit] {
 			continue
 		}
-		// Under a mask, ours or an administrator's, a session may have turned lingering on. That is not restored later.
+
+		// If the manager is already masked, by us or by an administrator, a session may have enabled lingering since
+		// then. Do not save that for restoring.
 		if !slices.Contains(u.Masked, unit) && !units.IsMaskedPersistently(unit) {
 			if err := saveLinger(string(a), u); err != nil {
 				return err
@@ -155,7 +166,8 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 		if err := atomicfile.RemoveNoSync(filepath.Join(units.LingerDir, string(a))); err != nil {
 			return err
 		}
-		// An administrator's lasting mask is not recorded as ours, so that it stays.
+
+		// Do not list an administrator's persistent mask as ours, so that undoing leaves it in place.
 		if unit != "" && !units.IsMaskedPersistently(unit) && !slices.Contains(names, unit) {
 			names = append(names, unit)
 		}
@@ -163,8 +175,9 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 	if len(names) == 0 {
 		return nil
 	}
+
 	for _, unit := range names {
-		if !slices.Contains(u.Masked, unit) { // false if somebody unmasked it
+		if !slices.Contains(u.Masked, unit) { // the unit is already listed if somebody removed our mask
 			u.Masked = append(u.Masked, unit)
 		}
 	}
@@ -174,7 +187,7 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 	return h.changeUnits(ctx, "mask", names...) // one call, because systemd reloads every unit each time
 }
 
-// saveLinger saves that an account lingered before.
+// saveLinger notes in the undo file if an account has lingering enabled, so that it can be restored.
 func saveLinger(account string, u *undo) error {
 	if _, err := os.Lstat(filepath.Join(units.LingerDir, account)); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -188,6 +201,7 @@ func (h Host) unlockSchedulers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var errs []error
 	for file, added := range u.Deny {
 		errs = append(errs, removeDenied(file, added, slices.Contains(u.Created, file)))
@@ -195,6 +209,7 @@ func (h Host) unlockSchedulers(ctx context.Context) error {
 	if err := h.endLinger(u); err != nil {
 		return err
 	}
+
 	if len(u.Masked) > 0 {
 		_, err := h.run(ctx, "systemctl", append([]string{"unmask"}, u.Masked...)...)
 		errs = append(errs, err)
@@ -202,23 +217,24 @@ func (h Host) unlockSchedulers(ctx context.Context) error {
 	for _, account := range u.Linger {
 		errs = append(errs, h.restoreLinger(ctx, account))
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	return atomicfile.RemoveNoSync(undoFile)
 }
 
-// restoreLinger lets an account linger again, and starts the manager that enforce ended. Without logind it starts at
-// the next boot.
+// restoreLinger enables lingering for an account again, and starts the user manager that enforce stopped. Without
+// logind, the manager starts at the next boot.
 func (h Host) restoreLinger(ctx context.Context, account string) error {
 	err := WriteFile(filepath.Join(units.LingerDir, account), "", 0o644)
 	_, _ = h.run(ctx, "loginctl", "enable-linger", account)
-	_, _ = h.run(ctx, "systemctl", "start", "--no-block", h.managerUnit(account)) // logind 257 does not
+	_, _ = h.run(ctx, "systemctl", "start", "--no-block", h.managerUnit(account)) // logind 257 does not start the manager itself
 	return err
 }
 
-// endLinger removes the lingering of accounts that began while their managers were masked. Otherwise they would start
-// at boot once unmasked.
+// endLinger disables any lingering that was enabled while an account's user manager was masked. Otherwise the manager
+// would start at boot once it is unmasked.
 func (h Host) endLinger(u undo) error {
 	h, err := h.WithAccounts()
 	if err != nil {
@@ -228,6 +244,7 @@ func (h Host) endLinger(u undo) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	var errs []error
 	for _, e := range lingering {
 		if slices.Contains(u.Masked, h.managerUnit(e.Name())) {
@@ -245,12 +262,14 @@ func removeDenied(file string, added []string, created bool) error {
 	if err != nil {
 		return err
 	}
+
 	lines := slices.Collect(strings.Lines(string(text)))
 	for _, name := range added {
 		if i := slices.Index(lines, name+"\n"); i >= 0 {
 			lines = slices.Delete(lines, i, i+1)
 		}
 	}
+
 	if len(lines) == 0 && created {
 		return atomicfile.RemoveNoSync(file)
 	}
@@ -289,6 +308,7 @@ func (h Host) verifySchedulers() []finding.Finding {
 			found = append(found, h.verifyDenied(file, string(a))...)
 		}
 	}
+
 	kept := h.keptManagers()
 	for _, a := range h.GrantOnly {
 		if unit := h.managerUnit(string(a)); !kept[unit] {
@@ -303,6 +323,7 @@ func (h Host) verifyDenied(deny, account string) []finding.Finding {
 	if account == "root" {
 		return nil
 	}
+
 	allow := strings.TrimSuffix(deny, ".deny") + ".allow"
 	if text, err := os.ReadFile(allow); err == nil {
 		if slices.Contains(strings.Fields(string(text)), account) {
@@ -311,6 +332,7 @@ func (h Host) verifyDenied(deny, account string) []finding.Finding {
 		}
 		return nil
 	}
+
 	text, err := os.ReadFile(deny)
 	if h.onlyRootWithout(deny) && errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -18,18 +18,19 @@ const (
 	enterType     = "pim_ssh_enter_exec_t"
 )
 
-// SELinuxEnforces asks the kernel whether it does.
+// SELinuxEnforces reports whether SELinux is in enforcing mode.
 func SELinuxEnforces() bool {
 	mode, _ := os.ReadFile(selinuxFS + "/enforce") // there is no file without SELinux
 	return string(mode) == "1"
 }
 
-// VerifySELinux checks that SELinux, if it enforces, lets sshd ask the agent and lets custodians enter. It asks the
-// kernel, because the policy on disk may not be the one that counts.
+// VerifySELinux checks that an enforcing SELinux lets sshd query the agent and allows break-glass logins. It asks the
+// kernel, because the policy on disk may differ from the loaded policy.
 func (h Host) VerifySELinux() []finding.Finding {
 	if !SELinuxEnforces() {
 		return nil
 	}
+
 	if lacksType(socketType) {
 		f := finding.New(finding.SELinuxModule, "pim-ssh",
 			"SELinux is enforcing but the module pim-ssh is not loaded, so sshd refuses grants and break-glass "+
@@ -38,6 +39,7 @@ func (h Host) VerifySELinux() []finding.Finding {
 		f.Fails = finding.Parts(finding.Logins)
 		return []finding.Finding{f}
 	}
+
 	var found []finding.Finding
 	for _, file := range []struct {
 		path, want string
@@ -58,11 +60,12 @@ func (h Host) VerifySELinux() []finding.Finding {
 	return found
 }
 
-// lacksType reports whether the kernel says that its policy has no such type. Writing a context there only checks it.
+// lacksType reports whether the loaded SELinux policy lacks a type. Writing to the "context" file changes nothing: the
+// kernel only validates the context.
 func lacksType(name string) bool {
 	f, err := os.OpenFile(selinuxFS+"/context", os.O_WRONLY, 0)
 	if err != nil {
-		return false // the labels show it then
+		return false // the check of the file labels will still catch a missing type
 	}
 	defer f.Close()
 	_, err = f.WriteString("system_u:object_r:" + name + ":s0")

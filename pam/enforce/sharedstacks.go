@@ -23,22 +23,27 @@ func (h Host) sharedStacks() []string {
 	return files
 }
 
-// addModuleLines makes the shared stacks call our module, and with inside also keeps pam_systemd from moving sessions.
-// The system's tool does that where it can. But it skips files that were edited, and puts our lines behind those of an
-// administrator. Then all our lines are placed here: the tool takes a profile of which it finds no line as turned off,
-// and does not add it a second time.
+// addModuleLines makes the shared stacks call our module. If inside is set, it also keeps pam_systemd from moving
+// sessions.
+//
+// The system's PAM tool is tried first, but it skips files that were edited by hand, and puts our lines after an
+// administrator's. In those cases we place all of our lines directly. The tool then finds no line of our profile,
+// treats the profile as disabled, and does not add it a second time.
 func (h Host) addModuleLines(ctx context.Context, inside bool) error {
 	if h.Platform.PAM.Tool == configfiles.Authselect {
 		return h.addWithAuthselect(ctx, inside)
 	}
+
 	profiles := []string{h.Platform.PAM.ObserveProfile}
 	if inside {
 		profiles = append(profiles, h.Platform.PAM.EnforceProfile)
 	}
-	// Without pam_systemd the tool adds the inside line all the same, for the day on which that is installed.
+
+	// The tool adds InsideLine even to a stack without pam_systemd, in case pam_systemd is installed later.
 	if calls, hasInside := h.callsModule(inside); calls && hasInside == inside {
 		return nil
 	}
+
 	if err := h.enableProfiles(ctx, profiles...); err != nil {
 		return err
 	}
@@ -59,7 +64,8 @@ func (h Host) callsModule(inside bool) (calls, hasInside bool) {
 	return true, hasInside
 }
 
-// removeModuleLines also removes the lines that the tool leaves, in files that were edited before or since.
+// removeModuleLines removes our lines from the shared stacks, including those that the system's tool leaves behind in
+// files that were edited by hand.
 func (h Host) removeModuleLines(ctx context.Context) error {
 	if h.Platform.PAM.Tool == configfiles.Authselect {
 		return h.removeWithAuthselect(ctx)
@@ -67,7 +73,7 @@ func (h Host) removeModuleLines(ctx context.Context) error {
 	return errors.Join(h.disableProfiles(ctx), editStacks(h.sharedStacks(), configfiles.WithoutModuleLines))
 }
 
-// editStacks rewrites those of the PAM files that exist. A link stays, and its target changes.
+// editStacks applies edit to each of the PAM files that exists. For a symlink, it rewrites the target.
 func editStacks(files []string, edit func(text string) string) error {
 	for _, file := range files {
 		file, err := filepath.EvalSymlinks(file)
@@ -80,6 +86,7 @@ func editStacks(files []string, edit func(text string) string) error {
 		if err != nil {
 			return err
 		}
+
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return err

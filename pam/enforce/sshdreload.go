@@ -10,12 +10,13 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// reloadPending exists from before our files for sshd are written until sshd has them. So the next run makes up for a
-// reload that failed or was never reached.
+// reloadPending is a marker file that is created before we write our sshd files and removed once sshd has loaded them.
+// If a reload fails or is never reached, the marker makes the next run reload.
 const reloadPending = "/run/pim-ssh/sshd-reload-pending"
 
-// prepareReload is called before our files for sshd are written. The function that it returns reloads sshd if they
-// have changed, or always. sshd refuses connections while it reloads, so the repair of another file leaves it alone.
+// prepareReload must be called before our sshd files are written. The returned function reloads sshd if they have
+// changed, or if always is set. sshd refuses connections while it reloads, so repairing an unrelated file must not
+// reload it.
 func (h Host) prepareReload(ctx context.Context, always bool) (reload func() error) {
 	before := ourSSHDFiles()
 	marker, err := os.OpenFile(reloadPending, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -32,8 +33,9 @@ func (h Host) prepareReload(ctx context.Context, always bool) (reload func() err
 	}
 }
 
-// ourSSHDFiles returns the content of our files for sshd. The CA file counts although sshd reads it at each login: its
-// keys return when a line that trusted them for other accounts is gone, and sshd may still have that line.
+// ourSSHDFiles returns the contents of the files whose change requires an sshd reload. That includes the CA file,
+// although sshd reads it at each login. We enable its keys again once a line that trusted them for other accounts has
+// been removed, and the running sshd may still have that line loaded.
 func ourSSHDFiles() (contents []string) {
 	for _, file := range []string{configfiles.SSHDDropIn, configfiles.PenaltiesDropIn, configfiles.CAFile} {
 		text, _ := os.ReadFile(file) // a missing file counts as empty
@@ -44,18 +46,20 @@ func ourSSHDFiles() (contents []string) {
 
 func (h Host) reloadSSH(ctx context.Context) error {
 	if !units.SystemdRuns() {
-		return nil // so it has started no sshd
+		return nil // without systemd, there is no sshd service to reload
 	}
+
 	ssh := h.Platform.SSH
 	verb := "try-reload-or-restart"
 	if _, err := h.run(ctx, "systemctl", "is-active", ssh.Socket); err == nil {
-		// On Debian 13 an sshd that the socket started dies at SIGHUP. A restart ends no session.
+		// On Debian 13, a socket-activated sshd dies on SIGHUP, so restart it instead. Open sessions survive a restart.
 		if err := h.checkSSHD(ctx); err != nil {
 			return err
 		}
-		_, _ = h.run(ctx, "systemctl", "reset-failed", ssh.Service) // resets the limit of starts too
+		_, _ = h.run(ctx, "systemctl", "reset-failed", ssh.Service) // also resets systemd's start rate limit
 		verb = "try-restart"
 	}
+
 	if _, err := h.run(ctx, "systemctl", verb, ssh.Service); err != nil {
 		return withHint(err.Error(), "systemctl status "+ssh.ShortName())
 	}

@@ -15,7 +15,7 @@ func addNoPasswordLines() error { return editStacks(sudoStacks, configfiles.With
 func verifyNoPasswordLines() []finding.Finding {
 	var found []finding.Finding
 	for _, file := range sudoStacks {
-		text, _ := os.ReadFile(file) // verifyOwnStacks reports one that cannot be read
+		text, _ := os.ReadFile(file) // verifyOwnStacks reports an unreadable file
 		if configfiles.WithNoPasswordLine(string(text)) != string(text) {
 			found = append(found, finding.New(finding.PAMAsksPassword, file, file+
 				" does not begin its auth phase with pam_pim.so, so sudo without a grant counts as a wrong password",

@@ -22,13 +22,14 @@ func SudoTools(sudo configfiles.Sudo) sudoers.Tools {
 		TerminalLog: configfiles.TerminalLogDir, Recorder: configfiles.RecorderProgram}
 }
 
-// SudoProbe is what this host's sudo answered.
+// SudoProbe is the result of probing this host's sudo.
 type SudoProbe struct {
-	Tools   sudoers.Tools     // as that sudo needs them
-	Refused []finding.Finding // the exemptions that it would misread
+	Tools   sudoers.Tools     // configured for the installed sudo
+	Refused []finding.Finding // the exemptions that this sudo would misread
 }
 
-// WithSudo fits the plan to this host's sudo: it loses the settings that sudo lacks, and the refused exemptions.
+// WithSudo adapts the plan to this host's sudo, by dropping unsupported settings and exemptions that sudo would
+// misread.
 func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) {
 	if sudo.Tools, err = SudoTools(h.Platform.Sudo).Probe(ctx); err != nil {
 		return h, sudo, err
@@ -36,6 +37,7 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 	if h.UnknownSudoSettings, err = sudo.Tools.UnknownSettings(ctx, configfiles.SudoSettings()); err != nil {
 		return h, sudo, err
 	}
+
 	var kept []configfiles.Exempt
 	for _, e := range h.Exempt {
 		names := sudo.Tools.CheckNames(ctx, e.Account, e.As)
@@ -44,6 +46,7 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 		if errors.Is(why, sudoers.ErrNoAnswer) {
 			return h, sudo, why
 		}
+
 		if why != nil {
 			e.Patterns = nil
 			sudo.Refused = append(sudo.Refused, finding.New(finding.ExemptionRefused, string(e.Account),
@@ -53,6 +56,7 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 			kept = append(kept, e)
 		}
 	}
+
 	h.Exempt = kept
 	return h, sudo, nil
 }
@@ -74,8 +78,9 @@ func (h Host) writeSudoers(ctx context.Context, first bool) error {
 	return checkOthersSudoers(ctx, sudo.Tools, first)
 }
 
-// checkOthersSudoers fails if visudo refuses the host's own lines. sudo-rs goes on without such a line, so it may stay
-// for months: there it stops only a first enforcement, and doctor reports it.
+// checkOthersSudoers fails if visudo rejects the host's own sudoers lines. sudo-rs skips an invalid line, so the line
+// may stay there for months. With sudo-rs it therefore stops only a first enforcement, and doctor reports it
+// afterwards.
 func checkOthersSudoers(ctx context.Context, sudo sudoers.Tools, first bool) error {
 	if sudo.Basic && !first {
 		return nil
@@ -86,8 +91,8 @@ func checkOthersSudoers(ctx context.Context, sudo sudoers.Tools, first bool) err
 	return nil
 }
 
-// CheckSudoers lets visudo read a file and its includes. The error has the file, the line and the reason. With -f
-// visudo does not check modes: sudo reads every file that only root can write.
+// CheckSudoers runs visudo on a file and its includes. The error gives the file, the line and the reason. It passes -f
+// so that visudo does not check file modes, because sudo accepts any file that only root can write.
 func CheckSudoers(ctx context.Context, sudo sudoers.Tools, file string) error {
 	if err := CheckSudoersIncludes(file); err != nil {
 		return err
@@ -109,7 +114,7 @@ func runVisudo(ctx context.Context, sudo sudoers.Tools, stdin []byte, file strin
 // CheckSudoersIncludes fails if sudoers includes a named pipe, a socket or a device. visudo and cvtsudoers would open it,
 // and could wait for ever.
 func CheckSudoersIncludes(file string) error {
-	hostname, _ := os.Hostname()                     // only for %h
+	hostname, _ := os.Hostname()                     // needed only to expand %h in include paths
 	read, _ := sudoersfile.Read("/", hostname, file) // visudo reports the other errors
 	if len(read.Special) > 0 {
 		return fmt.Errorf("sudoers includes %s: %w", read.Special[0], system.ErrNotRegular)

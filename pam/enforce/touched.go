@@ -42,19 +42,20 @@ func (h Host) touchByTool(tool string, args []string) {
 	}
 }
 
-// Touched reports whether this process may have changed a path, or the line FILE:NAME of an account file. Of what no longer
-// exists, that is true for the files that enforce removes.
+// Touched reports whether this process may have changed subject, which is a path or FILE:NAME for a line of an account
+// file. A path that no longer exists also counts if it is one of the files that enforce removes.
 func Touched(subject string, exists bool) bool {
 	if !exists && (strings.Contains(subject, "pim-ssh") || subject == configfiles.BreakglassUnitFile ||
 		filepath.Dir(subject) == units.LingerDir ||
 		subject == atDeny || subject == userManagerStack) {
 		return true
 	}
+
 	target, _ := filepath.EvalSymlinks(subject) // a link changes with its target
 	touched.Lock()
 	defer touched.Unlock()
 	return slices.ContainsFunc(touched.patterns, func(pattern string) bool {
-		matches, _ := filepath.Match(pattern, subject) // a path that is no pattern is compared as it is
+		matches, _ := filepath.Match(pattern, subject) // a malformed pattern is compared literally below
 		return matches || pattern == target || strings.HasPrefix(pattern+"/", subject+"/")
 	})
 }

@@ -23,19 +23,21 @@ type Outcome struct {
 	Changes  []Change
 }
 
-// Trial returns the Outcome, and changes nothing. It runs the steps and checks of Apply on a copy of the machine's
-// files, because only sshd, visudo and PAM's tool know what they accept. The calling process must have a mount namespace
-// of its own, and is of no other use afterwards.
+// Trial is a dry run of Apply. It runs the real steps and checks on a copy of the machine's files, because only sshd,
+// visudo and the PAM tool know what they accept. The calling process must have its own mount namespace, and cannot be
+// used for anything else afterwards.
 func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 	h, err := h.WithAccounts()
 	if err != nil {
 		return Outcome{}, err
 	}
+
 	errs := h.refusalsBeforeWriting(ctx)
 	if unix.Access("/etc", unix.W_OK) != nil {
 		errs = append(errs, withHint("/etc cannot be written", "mount it read-write"))
 	}
-	etc, err := os.OpenRoot("/etc") // stays below the overlay
+
+	etc, err := os.OpenRoot("/etc") // keeps access to the original files once the overlay is mounted
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -43,10 +45,12 @@ func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 	if err := h.mountCopies(); err != nil {
 		return Outcome{}, err
 	}
+
 	h.Plan, _ = h.WithoutRefusedExemptions()
 	own := hostSettings(sshd.Find(ctx, h.Platform).Servers)
 	h = h.withSettings(own)
 	h.trial = true
+
 	incomplete := false
 	for _, step := range h.steps(ctx, true) {
 		if err := step(); err != nil {
@@ -54,16 +58,19 @@ func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 			incomplete = true
 		}
 	}
+
 	for _, f := range h.unaccepted(ctx, check) {
-		if !incomplete || !f.IsRepairable() { // else it may follow from a failed step
+		if !incomplete || !f.IsRepairable() { // a repairable finding may just be the result of a failed step
 			errs = append(errs, &Error{f})
 		}
 	}
+
 	files, err := changedFiles("/etc", layerOf("/etc")+"/upper", etc)
 	return Outcome{asFindings(errs), append(files, h.overrides(own)...)}, err
 }
 
-// asFindings returns a finding for each error. Of two with the same text it keeps the later, which has its own id.
+// asFindings returns a finding for each error. If two have the same text it keeps the later, which has a more specific
+// id.
 func asFindings(errs []error) []finding.Finding {
 	var found []finding.Finding
 	for _, err := range errs {
@@ -83,7 +90,7 @@ func (h Host) trialDirs() []string {
 		h.Platform.PAM.StateDirs...)
 }
 
-// trialLayers is where a trial mounts the memory that takes its changes.
+// trialLayers is the mount point of the tmpfs that receives a dry run's changes.
 const trialLayers = "/dev/shm"
 
 func layerOf(dir string) string { return filepath.Join(trialLayers, strings.ReplaceAll(dir, "/", "-")) }
@@ -97,12 +104,14 @@ func (h Host) mountCopies() error {
 	if errors.Join(err, unknown, unread) != nil || own == parents || own == inits {
 		return errors.New("a dry run requires its own mount namespace: run pim-hostd doctor, which creates one")
 	}
+
 	if err := os.MkdirAll(h.Platform.SSH.PrivsepDir, 0o755); err != nil { // sshd -t needs it
 		return err
 	}
 	if err := makeMountsReadOnly(); err != nil {
 		return err
 	}
+
 	if err := unix.Mount("trial", trialLayers, "tmpfs", 0, "mode=0700"); err != nil {
 		return fmt.Errorf("cannot mount tmpfs on %s: %w", trialLayers, err)
 	}
@@ -121,7 +130,7 @@ func mountOverlay(dir, layer string) error {
 	}
 	upper := layer + "/upper"
 	work := layer + "/work"
-	// an overlay shows the mode and owner of its upper directory
+	// An overlay takes its mode and owner from its upper directory.
 	if err := errors.Join(os.MkdirAll(upper, 0o700), os.Mkdir(work, 0o700), os.Chown(upper, int(st.Uid), int(st.Gid)),
 		syscall.Chmod(upper, st.Mode&0o7777)); err != nil {
 		return err

@@ -10,14 +10,14 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// decisiveKeys match the settings of a service that decide whether the custodians' unit starts, holds their session
-// and ends it. Containers and distributions have drop-ins for all services that set others.
+// decisiveKeys matches the service settings that affect whether the break-glass unit starts, holds its session and ends
+// it. Other settings are tolerated, because containers and distributions set them in drop-ins for all services.
 var decisiveKeys = regexp.MustCompile(`^(Exec|Kill|Send|Runtime(Max|Randomized)|Condition|Assert|Root)|` +
 	`^(Type|User|DynamicUser|Slice|Delegate|DelegateSubgroup|Restart|RemainAfterExit|ExitType|FinalKillSignal|TimeoutSec|` +
 	`TimeoutStopSec|TimeoutAbortSec|OOMPolicy|DefaultDependencies|IgnoreOnIsolate|RefuseManualSt(art|op)|` +
 	`Requires|Requisite|BindsTo|PartOf|Conflicts|After)$`)
 
-// overrulingLines returns, as "FILE: LINE", what drop-ins set of decisiveKeys otherwise than the unit does.
+// overrulingLines returns the drop-in lines that set one of decisiveKeys differently from the unit, as "FILE: LINE".
 func overrulingLines(unit string, dropIns []string) []string {
 	ours := strings.Split(unit, "\n")
 	var found []string
@@ -38,8 +38,8 @@ func overrulingLines(unit string, dropIns []string) []string {
 	return found
 }
 
-// sessionDropIns returns the drop-ins that systemd would apply to the custodians' unit. Of files with one name, the
-// first counts.
+// sessionDropIns returns the drop-ins that systemd would apply to the break-glass unit. If several files have the same
+// name, the first wins.
 func sessionDropIns(dirs []string) []string {
 	var dropIns []string
 	for _, name := range []string{"pim-breakglass@.service", "pim-.service", "service"} {

@@ -31,8 +31,8 @@ func (h Host) managerUnit(account string) string {
 // managerGrace is how long user services may take to end. Then they are killed, so that nobody can delay enforcement.
 const managerGrace = 10 * time.Second
 
-// endManagers ends user managers that were running when they were masked, because a mask only prevents a start. It
-// leaves out keptManagers. Sessions are not in their units and continue.
+// endManagers stops user managers that were already running when they were masked, because a mask only prevents a
+// start. It skips keptManagers. Login sessions run outside the managers' units and are not affected.
 func (h Host) endManagers(ctx context.Context) error {
 	kept := h.keptManagers()
 	var names []string
@@ -44,6 +44,7 @@ func (h Host) endManagers(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
+
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return err
@@ -54,12 +55,14 @@ func (h Host) endManagers(ctx context.Context) error {
 				"systemd-run --pipe --wait pim-hostd enforce --stop-services")
 		}
 	}
+
 	soon, cancel := context.WithTimeout(ctx, managerGrace)
 	defer cancel()
 	if err := h.changeUnits(soon, "stop", names...); err == nil {
 		return nil
 	}
-	// a unit that ended meanwhile is no error, and the stop below reports the others
+
+	// Ignore the error: a unit may have ended meanwhile, and the stop below reports real failures.
 	_, _ = h.run(ctx, "systemctl", append([]string{"kill", "--signal=KILL"}, names...)...)
 	return h.changeUnits(ctx, "stop", names...)
 }

@@ -11,13 +11,15 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// In the RHEL family the PAM service of user managers ends its account phase before it includes a shared stack. So it
-// gets our lines itself. RHEL 9 has its file in /etc; RHEL 10 has it among the vendor's, which a file in /etc hides.
+// In the RHEL family, the PAM service systemd-user ends its account phase before it includes a shared stack, so we add
+// our lines to the service's own file. On RHEL 9 that file is in /etc. On RHEL 10 it is in the vendor directory, and we
+// override it with a file in /etc.
 
 const userManagerStack = configfiles.PAMDir + "/systemd-user"
 
-// userManagerOverride returns the file that hides the vendor's. It includes that, so upgrades of systemd count.
-// Its first line identifies the file that an earlier release wrote, so it must not be reworded.
+// userManagerOverride returns the text of the file that overrides the vendor's. It includes the vendor's file, so that
+// systemd upgrades still take effect. Its first line identifies the file that an earlier release wrote, so it must not
+// be reworded.
 func (h Host) userManagerOverride() string {
 	text := "# Written by pim-hostd enforce; pim-hostd observe takes it away.\n\n"
 	for _, phase := range []string{"auth", "account", "session"} {
@@ -30,7 +32,8 @@ func (h Host) vendorUserManagerStack() string {
 	return filepath.Join(h.Platform.PAM.VendorDir, filepath.Base(userManagerStack))
 }
 
-// wantedUserManagerStack returns what the file in /etc has and must have. Both are "" if the service has no file.
+// wantedUserManagerStack returns the current and the wanted content of userManagerStack. Both are "" if the service has
+// no file at all.
 func (h Host) wantedUserManagerStack() (have, want string, err error) {
 	text, err := os.ReadFile(userManagerStack)
 	if !errors.Is(err, fs.ErrNotExist) {

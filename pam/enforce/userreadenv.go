@@ -15,7 +15,7 @@ const (
 	sshdStack = configfiles.PAMDir + "/sshd"
 
 	readenvOn = "user_readenv=1"
-	// pam_env reads the number and stops. The rest says that the change is ours to take back.
+	// pam_env ignores whatever follows the number. The suffix marks the change as ours, so that we can revert it.
 	readenvOff = "user_readenv=0(pim-ssh)"
 )
 
@@ -38,7 +38,7 @@ func (h Host) setUserReadenv() error {
 }
 
 func (h Host) verifyUserReadenv() []finding.Finding {
-	text, _ := os.ReadFile(sshdStack) // verifyOwnStacks reports one that cannot be read
+	text, _ := os.ReadFile(sshdStack) // verifyOwnStacks reports an unreadable file
 	if !h.RecordsLogins || withoutUserReadenv(string(text)) == string(text) {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 // An account that becomes grant-only may have services in its user manager, such as rootless containers. Masking the
-// manager would stop them, at once or at the next boot. So the manager stays until root asks for the stop. Meanwhile a
-// session could have it start processes that outlive the window, so grants start nothing as that account.
+// manager would stop them, at once or at the next boot, so we keep the manager until root passes --stop-services. Until
+// then grants cannot use that account, because a session could have the manager start processes that outlive the grant.
 
 // acceptsManager reports whether host.yaml lets an account keep its user manager, and lets grants use the account.
 func (h Host) acceptsManager(account string) bool {
@@ -30,7 +30,7 @@ func (h Host) keptManagers() map[string]bool {
 
 // userServices returns a finding for each grant-only account that keeps its user manager.
 func (h Host) userServices() []finding.Finding {
-	h, _ = h.WithAccounts() // without passwd, the name service is asked
+	h, _ = h.WithAccounts() // on error, managerUnit falls back to the name service
 	kept := h.keptManagers()
 	var found []finding.Finding
 	for _, a := range h.GrantOnly {
@@ -39,6 +39,7 @@ func (h Host) userServices() []finding.Finding {
 		if !kept[unit] {
 			continue
 		}
+
 		about := finding.Subject("")
 		effect := "grants cannot be used as " + account + " until it is stopped"
 		if unit == "user@0.service" {
@@ -46,9 +47,10 @@ func (h Host) userServices() []finding.Finding {
 			effect = "its services keep running"
 		}
 		what := describeManager(account, unit) + "; " + effect
-		if h.acceptsManager(account) { // without the services, which come and go: this is reported when it changes
+		if h.acceptsManager(account) { // omit the services, which come and go, because each change of this text is reported
 			what = account + " keeps its user manager; services that a session starts in it outlive the window"
 		}
+
 		f := finding.NewAbout(about, finding.UserServices, account, what,
 			"convert them to system services with User="+account+", or stop them: pim-hostd enforce --stop-services")
 		f.Accepted = h.acceptsManager(account)

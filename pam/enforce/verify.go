@@ -16,14 +16,16 @@ import (
 // RunEnforce is the next step for findings that enforce repairs.
 const RunEnforce = "pim-hostd enforce"
 
-// Files returns by path the content of the files that Apply writes whole, and that follow the policy.
+// Files returns the contents, keyed by path, of the files that Apply generates entirely from the policy.
 func (h Host) Files(ctx context.Context) (map[string]string, error) {
 	h, err := h.WithAccounts()
 	if err != nil {
 		return nil, err
 	}
 	h.Plan, _ = h.WithoutRefusedExemptions()
-	h, _, _ = h.WithServers(sshd.Find(ctx, h.Platform).Servers).WithSudo(ctx) // without sudo's answer its file may differ
+	// If probing sudo fails, the sudoers text may differ from Apply's.
+	h, _, _ = h.WithServers(sshd.Find(ctx, h.Platform).Servers).WithSudo(ctx)
+
 	files := map[string]string{configfiles.SSHDDropIn: h.SSHD(), configfiles.CAFile: h.CAKeys(), configfiles.SudoersDropIn: h.Sudoers()}
 	if h.Breakglass != nil {
 		files[configfiles.CustodianKeysFile] = h.CustodianKeys()
@@ -50,15 +52,18 @@ func (h Host) Verify() []finding.Finding {
 				file.path+" differs from what the policy requires", RunEnforce))
 		}
 	}
+
 	if text, _ := system.ReadRegular(configfiles.PenaltiesDropIn); string(text) != h.penalties() {
 		found = append(found, finding.New(finding.SSHDPenalties, configfiles.PenaltiesDropIn,
 			"pim-ssh's PerSourcePenalties setting is out of date for this sshd", RunEnforce))
 	}
+
 	marker := filepath.Join(configfiles.EnforcingDir, configfiles.ConsoleRefused)
 	if _, err := os.Lstat(marker); (err == nil) != (h.Console == policy.ConsoleRefuses) {
 		found = append(found, finding.New(finding.ConsoleMode, marker,
 			"the console setting of this host differs from the policy's", RunEnforce))
 	}
+
 	for _, a := range h.ModuleNames() {
 		path := filepath.Join(configfiles.EnforcingDir, string(a))
 		if _, err := os.Lstat(path); err != nil && a[0] != '.' {
@@ -66,6 +71,7 @@ func (h Host) Verify() []finding.Finding {
 				"the PAM module does not know that "+string(a)+" requires a grant: "+err.Error(), RunEnforce))
 		}
 	}
+
 	return slices.Concat(found, h.exemptKeys().verify(), h.ownKeys().verify(), h.verifyAuthselect(), h.verifyOwnStacks(),
 		h.verifyJumps(), verifyNoPasswordLines(), verifyRunuserLine(), h.verifyUserReadenv(), h.verifySchedulers())
 }
@@ -89,7 +95,8 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 	return found
 }
 
-// verifyJumps checks that no jump skips our line before pam_systemd. Only the administrator knows where it should land.
+// verifyJumps checks that no PAM jump skips our line before pam_systemd. We cannot repair such a jump, because only the
+// administrator knows where it should land.
 func (h Host) verifyJumps() (found []finding.Finding) {
 	for _, path := range append(h.ownStacks(), h.sharedStacks()...) {
 		text, _ := os.ReadFile(path) // other checks report what cannot be read

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// WriteFile replaces one of our files atomically, because half a file for sudo or sshd can give more than the whole
-// one. It does not write if the content is the same.
+// WriteFile replaces one of our files atomically, because a half-written sudo or sshd file can allow more than the
+// complete file. It does nothing if the content is unchanged.
 func WriteFile(path, content string, mode fs.FileMode) error {
 	if have, err := os.ReadFile(path); err == nil && string(have) == content {
 		return nil
@@ -23,7 +23,7 @@ func WriteFile(path, content string, mode fs.FileMode) error {
 	return atomicfile.WriteOwned(path, []byte(content), mode, 0, 0)
 }
 
-// writeKeepingOwner is WriteFile for files of others: mode, owner and group stay.
+// writeKeepingOwner is WriteFile for files that we do not own. It preserves their mode, owner and group.
 func writeKeepingOwner(path, content string) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -35,6 +35,7 @@ func writeKeepingOwner(path, content string) error {
 	if have, err := os.ReadFile(path); err == nil && string(have) == content {
 		return nil
 	}
+
 	touch(path)
 	stat, _ := info.Sys().(*syscall.Stat_t) // always this type on Linux
 	return atomicfile.WriteOwned(path, []byte(content), info.Mode().Perm(), int(stat.Uid), int(stat.Gid))

@@ -13,9 +13,9 @@ import (
 // unit's cgroup once the last timer is overdue. It runs as root in the system's bash, which can wait, tell the time and
 // kill without starting a process. The unit needs a main process anyway, so the backstop takes no extra pid.
 //
-// The script reads the end from the file in which systemd keeps the last timer. So it follows every change of the
-// window, also one by an older agent, and never has to be replaced. While that file is missing, the end that it last
-// read applies. It also counts its own pauses, so setting the clock back does not postpone the kill.
+// The script reads the expiry time from the last timer's unit file. So it follows every change to the window, even by
+// an older agent, and never has to be replaced. While that file is missing, it uses the time that it last read. It also
+// adds up its own sleeps, so setting the clock back does not postpone the kill.
 //
 // It only kills. The sudo rules and groups stay until PID 1 resumes or an agent runs.
 //
@@ -54,6 +54,6 @@ func (s Systemd) backstopProperties(stem broker.Stem) []sd.Property {
 		property("Environment", backstopEnvironment),
 		property("StandardInput", "data"),
 		property("StandardInputData", backstopScript),
-		property("OOMScoreAdjust", int32(-900)), // sessions do not inherit it: they are not its children
+		property("OOMScoreAdjust", int32(-900)), // sessions do not inherit this, because they are not the script's children
 	}
 }

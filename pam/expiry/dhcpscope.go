@@ -9,7 +9,7 @@ import (
 	"github.com/godbus/dbus/v5"
 )
 
-// DHCPScope begins the name of the unit of a DHCP client that was handed to the system. Its origin follows.
+// DHCPScope is the prefix of the units that HandOverDHCPClient creates. It is followed by the client's origin.
 const DHCPScope = "pim-dhcp-"
 
 // HandOverDHCPClient moves the sorted pids into a scope of their own, which does not end with any grant. origin is the
@@ -19,6 +19,7 @@ func HandOverDHCPClient(ctx context.Context, pids []int, origin string) error {
 	for _, pid := range pids {
 		members = append(members, uint32(pid))
 	}
+
 	err := withSystemd(ctx, func(ctx context.Context, c *sd.Conn) error {
 		return start(ctx, c, fmt.Sprint(DHCPScope, origin, "-", pids[0], ".scope"), []sd.Property{
 			property("Description", "DHCP client that was started under a pim-ssh grant"),
@@ -28,7 +29,7 @@ func HandOverDHCPClient(ctx context.Context, pids []int, origin string) error {
 		}, nil)
 	})
 	if refusal, is := errors.AsType[dbus.Error](err); is && refusal.Name == "org.freedesktop.systemd1.UnitExists" {
-		return nil // another goroutine saw it at the same time
+		return nil // another goroutine has just handed over the same client
 	}
 	return err
 }

@@ -8,39 +8,40 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// What runs under a grant gets a warning before it is killed: a line on its terminals, then SIGHUP as on a lost
-// connection, then SIGTERM, and SIGKILL in the end. Nothing new starts meanwhile. When a window ends by itself, this
-// happens before its end, because the timers kill at once.
+// A grant's processes are ended in steps: a message on their terminals, then SIGHUP as on a lost connection, then
+// SIGTERM, and finally SIGKILL. Nothing new may start meanwhile. When a grant expires normally, these steps run just
+// before the expiry time, because the timers kill without warning.
 const (
-	// Grace is how long a termination lasts: to the kill, or to the window's end.
+	// Grace is the time from the warning to the kill, or to the end of the window.
 	Grace = 500 * time.Millisecond
-	// HangUpAfter leaves a moment for the line on the terminal, TerminateAfter for shells to write their history.
+	// HangUpAfter gives the message time to reach the terminal. TerminateAfter gives shells time to save their history.
 	HangUpAfter, TerminateAfter = 50 * time.Millisecond, 200 * time.Millisecond
-	// RecheckPause is how often the loop looks meanwhile whether all have gone.
+	// RecheckPause is how often the agent checks, during a termination, whether all processes have exited.
 	RecheckPause = 20 * time.Millisecond
-	// maxSignalled is how many processes of a session get a signal before the kill. Further processes are killed
-	// without one, so that no end waits for thousands of processes.
+	// maxSignalled limits how many processes of a session are signalled before the kill. The rest are killed without
+	// warning, so that thousands of processes cannot delay a grant's end.
 	maxSignalled = 1000
 )
 
-// Termination is the progress of ending some sessions, and what was found in them.
+// Termination tracks the progress of ending a set of sessions, and the processes that were found in them.
 type Termination struct {
-	KillAt                        time.Duration // boottime; 0 before it has begun, and when the window's timers kill
-	Daemons                       []system.Stat // what ran in the background when it began
+	KillAt                        time.Duration // boottime of the kill; 0 if not begun, or if the timers will kill
+	Daemons                       []system.Stat // the background processes when the termination began
 	announced, hungUp, terminated bool
-	sessions                      map[string]bool // those in which processes were found
+	sessions                      map[string]bool // the sessions in which processes were found
 	processes                     map[int]bool
 }
 
 // Found returns how many sessions had processes, and how many processes there were.
 func (t *Termination) Found() (sessions, processes int) { return len(t.sessions), len(t.processes) }
 
-// Count adds the processes in the cgroups of sessions, and returns the cgroups that have some.
+// Count adds the sessions' current processes to the totals, and returns the cgroups that are not empty.
 func (t *Termination) Count(sessions map[string]system.Cgroup) (alive []system.Cgroup) {
 	if t.sessions == nil {
 		t.sessions = map[string]bool{}
 		t.processes = map[int]bool{}
 	}
+
 	for name, cgroup := range sessions {
 		pids, _ := cgroup.PIDs() // the kill lists them again, and reports what cannot be read
 		if len(pids) == 0 {
@@ -55,17 +56,19 @@ func (t *Termination) Count(sessions map[string]system.Cgroup) (alive []system.C
 	return alive
 }
 
-// Step takes the next step when left remains until the kill; the first step calls announce. It
-// returns how long until the step after it: 0 when no process is left, or no time.
+// Step performs the steps that are due, given the time left until the kill. The first step calls announce. Step returns
+// how long to wait before calling it again, or 0 if all processes have exited or the time is up.
 func (t *Termination) Step(sessions map[string]system.Cgroup, left time.Duration, announce func([]system.Cgroup)) time.Duration {
 	alive := t.Count(sessions)
 	if len(alive) == 0 || left <= 0 {
 		return 0
 	}
+
 	if !t.announced {
 		t.announced = true
 		announce(alive)
 	}
+
 	elapsed := Grace - left
 	if elapsed >= HangUpAfter && !t.hungUp {
 		t.hungUp = true
@@ -78,11 +81,11 @@ func (t *Termination) Step(sessions map[string]system.Cgroup, left time.Duration
 	return min(left, RecheckPause)
 }
 
-// signal sends a signal to the processes that fit, and wakes those that were stopped.
+// signal sends s to the processes for which fits is true, followed by SIGCONT in case they are stopped.
 func signal(cgroups []system.Cgroup, s unix.Signal, fits func(system.Stat) bool) {
 	for _, cgroup := range cgroups {
 		var chosen []int
-		pids, _ := cgroup.PIDs() // what cannot be read is killed
+		pids, _ := cgroup.PIDs() // processes that cannot be listed now are still killed later
 		for _, pid := range pids[:min(len(pids), maxSignalled)] {
 			if stat, err := system.ReadStat(pid); err == nil && fits(stat) {
 				chosen = append(chosen, pid)

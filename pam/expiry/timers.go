@@ -26,8 +26,8 @@ import (
 const (
 	// secondDelay is how much later than the first timer the second fires.
 	secondDelay statement.Seconds = 2
-	// tolerance is how far a stopwatch that is read back may lie behind the one that was asked for: each Open reads
-	// the clocks anew.
+	// tolerance is how much later than requested a timer's monotonic deadline may be when it is read back. The two can
+	// differ because each Open reads the clocks again.
 	tolerance = time.Second
 	// retryPause is how long systemd waits before it runs a failed service again.
 	retryPause = time.Second
@@ -67,8 +67,8 @@ func (t timer) window(w timedWindow) timedWindow {
 	return w
 }
 
-// startupTime returns the moment of CLOCK_MONOTONIC from which OnStartupSec counts. No other base stays where it is:
-// OnActiveSec counts anew at each daemon-reload, and OnBootSec means something else in a container.
+// startupTime returns the CLOCK_MONOTONIC time from which OnStartupSec counts. It is the only stable base for a timer:
+// OnActiveSec restarts at each daemon-reload, and OnBootSec means something else in a container.
 func startupTime(ctx context.Context, c *sd.Conn) (time.Duration, error) {
 	variant, err := c.GetManagerPropertyContext(ctx, "UserspaceTimestampMonotonic")
 	if err != nil {
@@ -81,11 +81,12 @@ func startupTime(ctx context.Context, c *sd.Conn) (time.Duration, error) {
 	return time.Duration(micros) * time.Microsecond, nil
 }
 
-// startTimer starts a timer unless one is active that is as it must be.
+// startTimer starts a timer, unless it is already active with the right settings.
 func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWindow) error {
 	if s.checkTimer(ctx, c, t, w) == nil {
 		return nil
 	}
+
 	startup, err := startupTime(ctx, c)
 	if err != nil {
 		return err
@@ -95,6 +96,7 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	if err := stopIfActive(ctx, c, timer, service); err != nil {
 		return err
 	}
+
 	calendar := w.Until.Std().Format("2006-01-02 15:04:05") + " UTC"
 	err = start(ctx, c, timer, []sd.Property{
 		property("Description", "end of pim-ssh grant "+string(w.Stem.Grant())),
@@ -102,7 +104,7 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 		property("TimersMonotonic", []struct {
 			Base  string
 			After uint64
-		}{{"OnStartupSec", micro((w.end - startup).Truncate(time.Millisecond))}}), // a reload keeps no more digits
+		}{{"OnStartupSec", micro((w.end - startup).Truncate(time.Millisecond))}}), // a daemon-reload keeps only milliseconds
 		property("AccuracyUSec", micro(100*time.Millisecond)),
 		property("RemainAfterElapse", false),
 		property("DefaultDependencies", false), // it neither waits for time-sync.target nor stops when a shutdown begins
@@ -130,6 +132,7 @@ func (s Systemd) commands(w Window) []command {
 	// kill reaches all processes by default. The option that says so has another name before systemd 252.
 	kill := []string{s.Systemctl, "kill", "--signal=SIGKILL", w.Stem.Unit()}
 	stop := []string{s.Systemctl, "stop", w.Stem.Unit()}
+
 	var commands []command
 	add := func(ignoreFailure bool, lines ...[]string) {
 		for _, line := range lines {
@@ -138,6 +141,7 @@ func (s Systemd) commands(w Window) []command {
 			}
 		}
 	}
+
 	add(true, remove, w.RemoveGroups, kill)
 	add(false, w.RemoveGroups, w.KillMembers, remove, stop)
 	return commands
@@ -177,6 +181,7 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	if err != nil {
 		return fmt.Errorf("%s: %w", timer, err)
 	}
+
 	latest := micro(w.end + tolerance)
 	stopwatch, _ := got["NextElapseUSecMonotonic"].(uint64)
 	if state != "active" || got["Unit"] != service || got["NextElapseUSecRealtime"] != uint64(w.Until)*1e6 ||
@@ -185,6 +190,7 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 			"%d; expected %s at %d and by %d",
 			timer, state, got["Unit"], got["NextElapseUSecRealtime"], stopwatch, service, uint64(w.Until)*1e6, latest)
 	}
+
 	runs, err := c.GetUnitTypePropertiesContext(ctx, service, "Service")
 	if err != nil {
 		return fmt.Errorf("%s: %w", service, err)
@@ -193,6 +199,7 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	if got := readCommands(runs["ExecStart"]); !slices.EqualFunc(got, s.commands(w.Window), isSame) {
 		return fmt.Errorf("%s does not run the commands that pim-hostd configured; it runs %v", service, got)
 	}
+
 	if !t.stopsUnit {
 		return nil
 	}

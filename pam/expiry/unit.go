@@ -22,12 +22,12 @@ import (
 // Window is what a grant's unit and timers are made from.
 type Window struct {
 	Stem         broker.Stem
-	Until        statement.Time // when what runs ends, for the timers' calendar
-	Remaining    time.Duration  // the same for the timers' stopwatch; > 0
-	MaxLife      time.Duration  // the longest that extensions may ever make of it
-	RemoveFiles  []string       // absolute paths of files that go when the timers fire
-	RemoveGroups []string       // the command that takes the grant's groups back; nil for none
-	// the command that kills, after the unit, whatever still carries those groups; nil for none
+	Until        statement.Time // the expiry time, for the timers' wall-clock trigger
+	Remaining    time.Duration  // the time until expiry, for their monotonic trigger; > 0
+	MaxLife      time.Duration  // the longest that the grant could last with extensions
+	RemoveFiles  []string       // absolute paths of the files to remove when the timers fire
+	RemoveGroups []string       // the command that removes the grant's group memberships, or nil
+	// KillMembers is the command that kills any process that still has those groups once the unit is dead, or nil.
 	KillMembers []string
 }
 
@@ -60,6 +60,7 @@ func withSystemd(ctx context.Context, do func(context.Context, *sd.Conn) error) 
 	} else if ctx.Err() == nil {
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
+
 	// At the time limit the library closes the connection, and its error says only that.
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.Is(err, errUnfinished) {
 		return fmt.Errorf("%w: no answer within %v, so it is stopped, hung or overloaded", ErrNoAnswer, timeout)
@@ -73,9 +74,9 @@ func property(name string, value any) sd.Property {
 
 func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 
-// Open starts the grant's unit and timers, or keeps those that are active already. It returns the unit's cgroup only
-// after it has read all of them back and they are as they must be. One time limit covers all steps, because ends
-// wait meanwhile; the next call goes on where this one stopped.
+// Open starts the grant's unit and timers, or keeps those that are already active. It returns the unit's cgroup only
+// after reading all of them back and verifying their settings. All steps share one timeout, because the agent cannot
+// end other grants meanwhile. The next call resumes where this one stopped.
 func (s Systemd) Open(ctx context.Context, w Window) (cgroup system.Cgroup, err error) {
 	timed := timedWindow{w, s.Monotonic() + w.Remaining}
 	err = withSystemd(ctx, func(ctx context.Context, c *sd.Conn) error {
@@ -99,8 +100,9 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 	if err != nil || state == "active" {
 		return err
 	}
-	// The grant may have had a unit before. The last timer's conflict keeps that one loaded, so that its name is taken,
-	// and a service that is still retrying would kill the new one.
+
+	// The grant may have had a unit before, so stop what is left of its timers. The last timer's Conflicts= keeps the
+	// old unit loaded and its name taken, and a service that is still retrying would kill the new unit.
 	if state == "inactive" || state == "failed" {
 		err := stopIfActive(ctx, c, lastTimer.unit(w.Stem), lastTimer.service(w.Stem), firstTimer.service(w.Stem))
 		if err != nil {
@@ -110,26 +112,28 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 	if state == "failed" {
 		_ = c.ResetFailedUnitContext(ctx, w.Stem.Unit()) // only to free the name; the start reports what is wrong
 	}
+
 	return start(ctx, c, w.Stem.Unit(), append(s.backstopProperties(w.Stem),
 		property("Description", "pim-ssh grant "+string(w.Stem.Grant())),
 		property("Type", "exec"),
-		// Delegate=yes, but no accounting that all other services would have to join
+		// This means Delegate=yes with no controllers, which would turn on accounting for all other services too.
 		property("DelegateControllers", []string{}),
 		property("KillMode", "control-group"),
 		// systemd repeats the signal until it finds no new process, so processes that ignore SIGTERM and keep forking
 		// would occupy PID 1 for as long as they like.
 		property("KillSignal", int32(unix.SIGKILL)),
 		property("TimeoutStopUSec", micro(time.Second)),
-		// systemd does not change it while the unit runs
+		// RuntimeMaxUSec cannot be changed while the unit runs, so it allows for the longest extension.
 		property("RuntimeMaxUSec", micro(w.MaxLife+secondDelay.Std())),
-		property("OOMPolicy", "continue"), // a process out of memory ends no other session
+		property("OOMPolicy", "continue"), // an OOM kill must not end the other sessions
 		property("IgnoreOnIsolate", true),
 		property("TasksMax", maxTasks()),
 		property("CollectMode", "inactive-or-failed"),
 	), nil)
 }
 
-// checkUnit reads back that the unit runs, ends as a whole and within a second, and finds its cgroup.
+// checkUnit verifies that the unit is active and that stopping it kills all of its processes within a second. It
+// returns the unit's cgroup.
 func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (system.Cgroup, error) {
 	unit := w.Stem.Unit()
 	state, err := activeState(ctx, c, unit)
@@ -140,12 +144,14 @@ func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (system.Cg
 	if err != nil {
 		return system.Cgroup{}, fmt.Errorf("%s: %w", unit, err)
 	}
+
 	if state != "active" || got["KillMode"] != "control-group" || got["TimeoutStopUSec"] != micro(time.Second) ||
 		got["Delegate"] != true || got["SendSIGKILL"] != true {
 		return system.Cgroup{}, fmt.Errorf("%s does not have the settings that pim-hostd started it with (%s, "+
 			"KillMode %v, TimeoutStopUSec %v, Delegate %v, SendSIGKILL %v); check for a drop-in: systemctl cat %[1]s",
 			unit, state, got["KillMode"], got["TimeoutStopUSec"], got["Delegate"], got["SendSIGKILL"])
 	}
+
 	group, _ := got["ControlGroup"].(string)
 	cgroup, err := system.FindCgroup(s.Hierarchies, group)
 	if err != nil {
@@ -167,7 +173,7 @@ func (s Systemd) MayHaveChanged() bool {
 	if !s.Watch.Changed() {
 		return false
 	}
-	s.Watch.Add(transientDir, "/run/systemd/units") // the second has a link for each running service
+	s.Watch.Add(transientDir, "/run/systemd/units") // /run/systemd/units has a link for each running service
 	return true
 }
 
@@ -186,7 +192,7 @@ func (s Systemd) IsIntact(stem broker.Stem) bool {
 func (s Systemd) Close(ctx context.Context, stem broker.Stem) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	// First through the cgroup: PID 1 may be busy for seconds with a daemon-reload, or not answer at all.
+	// Kill through the cgroup first, because PID 1 may be busy for seconds with a daemon-reload, or not answer at all.
 	if cgroup, exists := s.Cgroup(stem); exists {
 		if err := cgroup.Kill(ctx); err != nil {
 			return err
@@ -209,12 +215,14 @@ func (s Systemd) killUnit(ctx context.Context, c *sd.Conn, unit string) error {
 	if err != nil {
 		return err
 	}
+
 	group, _ := got["ControlGroup"].(string)
 	if cgroup, err := system.FindCgroup(s.Hierarchies, group); group != "" && err == nil {
 		if err := cgroup.Kill(ctx); err != nil {
 			return err
 		}
 	}
+
 	if state == "inactive" || state == "failed" {
 		return nil
 	}
@@ -231,6 +239,7 @@ func (s Systemd) Stems(ctx context.Context) ([]broker.Stem, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the units of grants: %w", err)
 	}
+
 	var stems []broker.Stem
 	for _, u := range units {
 		name := strings.TrimSuffix(u.Name, ".timer")
@@ -242,6 +251,7 @@ func (s Systemd) Stems(ctx context.Context) ([]broker.Stem, error) {
 			stems = append(stems, stem)
 		}
 	}
+
 	slices.Sort(stems)
 	return slices.Compact(stems), nil
 }
@@ -308,8 +318,8 @@ func waitForJob(ctx context.Context, unit string, done <-chan string) error {
 	}
 }
 
-// KillAll kills every process in the cgroups. It gives up after twice the grace, so that a process that does not die
-// delays no other end for long.
+// KillAll kills every process in the cgroups. It gives up after twice Grace, so that an unkillable process does not
+// hold up the end of other grants.
 func KillAll(ctx context.Context, cgroups map[string]system.Cgroup) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*Grace)
 	defer cancel()

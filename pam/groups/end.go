@@ -22,10 +22,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Two scripts for the system's own sh, grep and id end a membership. systemd's timers run them even when none of our
-// programs runs and our package may be removed, so the scripts are in /run. They are files, because systemd 252 does
-// not read back `;` and `$` in an argument as it wrote them. The scripts of a later build must accept the arguments
-// of timers that an older build started. Each script exits 0 only when its work is done, and is run again otherwise.
+// Two scripts end a membership, using only the system's sh, grep and id. They are written to /run, because systemd's
+// timers must be able to run them even after our package is removed. They are files rather than arguments, because
+// systemd 252 garbles `;` and `$` when it reads an argument back. A newer build's scripts must accept the arguments of
+// timers that an older build started. Each script exits 0 only when its work is done, and is run again otherwise.
 var (
 	//go:embed leave.sh
 	removeScript []byte
@@ -66,14 +66,14 @@ func (r *Memberships) KillCommand(m Membership) []string {
 		fmt.Sprint(m.UID)}, m.ScriptArguments()...)
 }
 
-// KillOutsideUnits kills processes that have a membership's groups outside of every grant's unit. Such a process
-// comes from a login that read its groups just after the userdb file appeared, but had asked the agent before. While
-// that file exists, only processes in a unit end with the grant.
+// KillOutsideUnits kills processes that have a membership's groups but are in no grant's unit. That happens if a login
+// asked the agent just before the userdb file appeared, and read its groups just after. As long as that file exists,
+// only processes in a unit end with the grant.
 func (r *Memberships) KillOutsideUnits(m Membership) {
 	for _, p := range carriers(m) {
 		held, err := unix.PidfdOpen(p, 0)
 		if err != nil {
-			continue // gone
+			continue // the process has exited
 		}
 		if m.carries(p) && !inUnit(p) { // checked again: the pid may belong to another process by now
 			r.Log.Warn("killing a process that has a grant's group but runs outside the grant's unit; its user must "+
@@ -105,7 +105,7 @@ func (m Membership) carries(pid int) bool {
 	return err == nil && m.carriedBy(string(text))
 }
 
-// carriedBy reads a process's /proc/PID/status.
+// carriedBy is like carries, given the text of /proc/PID/status.
 func (m Membership) carriedBy(status string) bool {
 	theirs := false
 	carries := false
@@ -129,7 +129,7 @@ func inUnit(pid int) bool {
 	return err == nil && stem != "" // a process that has exited is in no unit
 }
 
-// Run runs a command of this package; it does nothing for nil.
+// Run runs a command from RemoveCommand or KillCommand. It does nothing if command is nil.
 func Run(ctx context.Context, command []string) error {
 	if command == nil {
 		return nil
@@ -157,7 +157,7 @@ func (r *Memberships) FindMembership(ctx context.Context, stem broker.Stem) Memb
 	return m
 }
 
-// RemoveLeftovers removes memberships that no grant gives any more: an end that was interrupted left them.
+// RemoveLeftovers removes memberships that no grant gives any more. They are left behind if cleanup is interrupted.
 func (r *Memberships) RemoveLeftovers(ctx context.Context) error {
 	dirs, _ := filepath.Glob(filepath.Join(r.RunDir, MembersDir, "*", "*")) // the pattern is well formed
 	var errs []error

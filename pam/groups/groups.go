@@ -21,10 +21,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A grant's Unix groups go to the person's own account only. The accounts of a role are shared, and somebody who logs
-// in to one under another role never asked for the group. Userdb files make the account a member. A session that begins
-// while such a file exists is in the unit of every grant that gives the group. At the end every process that has the
-// group is killed, wherever it is (end.go).
+// A grant's Unix groups are given only to the user's own account, because a role's accounts are shared with users of
+// other roles who never requested the group. Userdb files make the account a member. A session that begins while such a
+// file exists is in the unit of every grant that gives the group. When the grant ends, every process that has the group
+// is killed, wherever it is (end.go).
 
 // Membership is the groups that a grant gives to one account on this host. The zero Membership gives none.
 type Membership struct {
@@ -54,7 +54,7 @@ type NameService struct {
 	Getent string
 	ID     string
 	Switch string // /etc/nsswitch.conf
-	Cache  string // nscd's socket, /run/nscd/socket: nscd would still list members after the end
+	Cache  string // nscd's socket, /run/nscd/socket; nscd would cache a membership past its end
 	UserDB string // /run/userdb
 }
 
@@ -74,6 +74,7 @@ func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, e
 		return 0, fmt.Errorf("no such group on this host: %s; run groupadd --system %s, or remove it from the role", group,
 			group)
 	}
+
 	fields := strings.Split(strings.TrimSpace(string(out)), ":")
 	if len(fields) < 3 || fields[0] != string(group) {
 		return 0, fmt.Errorf("getent group %s returned %.80q, which is a different group: check /etc/group", group, out)
@@ -124,6 +125,7 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 	if len(g.Groups) == 0 {
 		return Membership{}, nil
 	}
+
 	if _, err := statement.ParseAccount(string(g.Account)); err != nil || r.IsShared(g.Account) {
 		return Membership{}, fmt.Errorf("%q is an account that a role shares on this host, and only a user's own "+
 			"account can be added to groups",
@@ -132,6 +134,7 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 	if err := r.Names.check(); err != nil {
 		return Membership{}, err
 	}
+
 	uid, err := r.Lookup(g.Account)
 	if err != nil {
 		return Membership{}, fmt.Errorf("the user %s has no account %s on this host (%w); run: useradd -m %[2]s", g.Person, g.Account, err)
@@ -143,6 +146,7 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 	if err != nil {
 		return Membership{}, err
 	}
+
 	m := Membership{Account: g.Account, UID: uid}
 	var refused []error
 	for _, name := range g.Groups {
@@ -169,6 +173,7 @@ func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name pol
 	if err != nil || g.RootEquivalent {
 		return gid, err
 	}
+
 	how := policy.RootEquivalent(name)
 	if gid == 0 {
 		how = "its gid is 0"
@@ -181,6 +186,7 @@ func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name pol
 			how = fmt.Sprintf("it has the same gid as %s: %s", other, policy.RootEquivalent(other))
 		}
 	}
+
 	if how != "" {
 		return 0, fmt.Errorf("group %s is equivalent to root on this host (%s), and the role does not set "+
 			"root_equivalent: remove the group from the role, or change its gid with groupmod --gid", name, how)
@@ -226,10 +232,12 @@ func (r *Memberships) Add(ctx context.Context, stem broker.Stem, m Membership) e
 		if err := errors.Join(makeDir(filepath.Dir(dir)), makeDir(dir)); err != nil {
 			return err
 		}
-		// empty, so never torn; a temporary file that an interrupted write left would keep the directory for ever
+		// The file is empty, so it needs no atomic write. An interrupted atomic write could leave a temporary file that
+		// keeps the directory from ever being removed.
 		if err := os.WriteFile(filepath.Join(dir, string(stem)), nil, 0o600); err != nil {
 			return err
 		}
+
 		text, err := json.Marshal(struct {
 			User  statement.Account `json:"userName"`
 			Group policy.UnixGroup  `json:"groupName"`
@@ -241,6 +249,7 @@ func (r *Memberships) Add(ctx context.Context, stem broker.Stem, m Membership) e
 			return err
 		}
 	}
+
 	has, err := r.Names.groupsOf(ctx, m.Account)
 	if err != nil {
 		return err

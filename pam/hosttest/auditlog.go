@@ -13,16 +13,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Record is a broker's record, honest or not: tiles and a checkpoint. A host does not look at what the leaves say.
+// Record is a broker's audit log, honest or not, as tiles and a checkpoint. Hosts ignore the content of the leaves.
 type Record struct {
 	Files fstest.MapFS
 	Head  statement.LogHead
 }
 
-// Unchanged is for NewRecord: no leaf is changed.
+// Unchanged tells NewRecord not to tamper with any leaf.
 const Unchanged = 1 << 20
 
-// NewRecord returns a record of size leaves, of which one may be changed.
+// NewRecord returns an audit log with size leaves, in which the leaf at index changed has been tampered with.
 func NewRecord(t testing.TB, size, changed int) Record {
 	t.Helper()
 	leaves := make([][]byte, size)
@@ -32,6 +32,7 @@ func NewRecord(t testing.TB, size, changed int) Record {
 	if changed < size {
 		leaves[changed] = []byte("not what happened")
 	}
+
 	r := Record{Files: fstest.MapFS{}}
 	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(r.Files), leaves)
 	if err != nil {
@@ -44,10 +45,10 @@ func NewRecord(t testing.TB, size, changed int) Record {
 	return r
 }
 
-// Source reads the record.
+// Source returns a reader for the log's tiles.
 func (r Record) Source() audit.Source { return tiles.FromFS(r.Files) }
 
-// Signed returns the record's checkpoint, signed with this key.
+// Signed returns the log's checkpoint, signed with key.
 func (r Record) Signed(t testing.TB, d *brokertest.Deployment, key ssh.Signer) string {
 	t.Helper()
 	text, err := audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: r.Head}, key)

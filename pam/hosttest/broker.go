@@ -34,13 +34,13 @@ type ScriptedBroker struct {
 	posted       []statement.Opened
 	refuse       map[statement.Kind]int // status to answer a kind with
 	Lines        chan []byte            // lines of the one open stream; nil ends it
-	watchQueries []string               // queries of watches
-	hostKey      []statement.Key        // keys shown on watches
+	watchQueries []string               // the query string of each watch request
+	hostKey      []statement.Key        // the client's TLS key in each watch request
 	pieces       []recording.Piece
 	refusePiece  func(recording.Header) broker.Kind
-	Record       Record                            // whose tiles it serves
-	Policies     atomic.Pointer[[]statement.Proof] // the chain that it shows; nil: it has no such route
-	PipeTo       atomic.Pointer[string]            // the address to which its key pipes lead; nil: it reaches no provider
+	Record       Record                            // the audit log whose tiles the broker serves
+	Policies     atomic.Pointer[[]statement.Proof] // the policy revisions to serve; nil gives a 404
+	PipeTo       atomic.Pointer[string]            // where key pipes connect to; nil gives a 503
 
 	// JudgeReport, if it is set, returns the kind of refusal with which a report is answered, or "" to accept it.
 	JudgeReport atomic.Pointer[func(statement.Report) broker.Kind]
@@ -54,6 +54,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/statements", b.serveStatements)
 	mux.HandleFunc("POST /v1/pieces", b.servePiece)
@@ -67,6 +68,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 		}
 		_, _ = w.Write(data)
 	})
+
 	b.server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if b.isCutOff.Load() {
 			panic(http.ErrAbortHandler)
@@ -106,6 +108,7 @@ func (b *ScriptedBroker) serveStatements(w http.ResponseWriter, r *http.Request)
 		b.t.Errorf("posted: %v", err)
 		return
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if status := b.refuse[opened.Body.Header().Kind]; status != 0 {
@@ -121,6 +124,7 @@ func (b *ScriptedBroker) serveStatements(w http.ResponseWriter, r *http.Request)
 			return
 		}
 	}
+
 	b.posted = append(b.posted, opened)
 	_, _ = w.Write(Encode(b.t, api.Answer{Index: uint64(len(b.posted))}))
 }
@@ -141,6 +145,7 @@ func (b *ScriptedBroker) serveWatch(w http.ResponseWriter, r *http.Request) {
 	b.watchQueries = append(b.watchQueries, r.URL.RawQuery)
 	b.hostKey = append(b.hostKey, key)
 	b.mu.Unlock()
+
 	w.WriteHeader(http.StatusOK)
 	control := http.NewResponseController(w)
 	_ = control.Flush()
@@ -173,10 +178,10 @@ func (b *ScriptedBroker) serveKeyPipe(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// SendFrame sends a frame over the open stream, or the next.
+// SendFrame sends a frame on the open watch stream, or queues it for the next stream.
 func (b *ScriptedBroker) SendFrame(f watch.Frame) { b.Lines <- Encode(b.t, f) }
 
-// Kinds returns the kinds of the statements that the broker took.
+// Kinds returns the kinds of the signed messages that the broker accepted.
 func (b *ScriptedBroker) Kinds() (kinds []statement.Kind) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -193,7 +198,7 @@ func (b *ScriptedBroker) Watches() int {
 	return len(b.watchQueries)
 }
 
-// Reports returns the reports that the broker took, with batches expanded.
+// Reports returns the reports that the broker accepted, with batches expanded.
 func (b *ScriptedBroker) Reports() (reports []statement.Report) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -205,10 +210,10 @@ func (b *ScriptedBroker) Reports() (reports []statement.Report) {
 	return reports
 }
 
-// Index is the log index of a frame.
+// Index returns a pointer to index, for watch.Frame.Index.
 func Index(index uint64) *uint64 { return &index }
 
-// SendBeat sends a beat with the machine's own time.
+// SendBeat sends a heartbeat that carries the machine's own time.
 func (b *ScriptedBroker) SendBeat(m *Machine, index uint64) {
 	b.SendFrame(watch.Frame{Index: Index(index), Beat: statement.TimeOf(m.Clock.Wall())})
 }
@@ -220,7 +225,7 @@ func (b *ScriptedBroker) Refuse(kind statement.Kind, status int) {
 	b.refuse[kind] = status
 }
 
-// Posted returns the statements that the broker took.
+// Posted returns the signed messages that the broker accepted.
 func (b *ScriptedBroker) Posted() []statement.Opened {
 	b.mu.Lock()
 	defer b.mu.Unlock()

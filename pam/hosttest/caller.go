@@ -20,10 +20,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// callerEnv makes this test binary one caller of the agent: its value is "REAL EFFECTIVE", the uids it takes.
+// callerEnv makes the test binary act as a client of the agent. Its value is the uids to switch to: "REAL EFFECTIVE".
 const callerEnv = "PIM_TEST_CALLER"
 
-// RunTests is the TestMain of a package whose tests use newCaller.
+// RunTests is the TestMain of a package whose tests use NewCaller.
 func RunTests(m *testing.M) {
 	if uids := os.Getenv(callerEnv); uids != "" {
 		if err := runCaller(uids); err != nil {
@@ -32,15 +32,15 @@ func RunTests(m *testing.M) {
 		}
 		return
 	}
-	if signal.Ignored(syscall.SIGHUP) { // nohup make test: no shell that these tests start could trap it
+	if signal.Ignored(syscall.SIGHUP) { // under nohup, child shells would inherit the ignored SIGHUP and could not trap it
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	os.Exit(m.Run())
 }
 
-// runCaller takes its uids as a setuid program has them, and then asks what its parent writes: lines of socket and
-// question. It prints how many nanoseconds the answer took, and the answer. The last connection stays open: "line" and
-// a question write to it, "hang up" closes it.
+// runCaller sets its real and effective uids, like a setuid program, and then reads lines of "SOCKET QUESTION" from its
+// parent. It sends each question, and prints the elapsed nanoseconds and the answer. The last connection stays open:
+// "line QUESTION" writes to it, and "hang up" closes it.
 func runCaller(uids string) error {
 	var real, effective int
 	if _, err := fmt.Sscan(uids, &real, &effective); err != nil {
@@ -50,6 +50,7 @@ func runCaller(uids string) error {
 		return err
 	}
 	fmt.Println("ready")
+
 	var line io.ReadWriteCloser
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		socket, question, _ := strings.Cut(lines.Text(), " ")
@@ -77,8 +78,8 @@ func runCaller(uids string) error {
 	return nil
 }
 
-// askSocket asks a question and returns the connection, still open, and the answer. It waits in the kernel, as the C
-// module does: Go's runtime would wake a thread or two more.
+// askSocket sends a question and returns the open connection and the answer. It uses blocking I/O, as the C module
+// does, because Go's poller would wake additional threads.
 func askSocket(socket string, question []byte) (io.ReadWriteCloser, []byte, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -102,7 +103,7 @@ type Caller struct {
 	in  io.Writer
 	out *bufio.Reader
 
-	took time.Duration // the last answer, seen from there
+	took time.Duration // how long the last answer took, as measured by the child
 }
 
 // NewCaller starts a process with these uids; it ends with the test. The process starts in a later clock tick than
@@ -112,6 +113,7 @@ func NewCaller(t testing.TB, real, effective int) *Caller {
 	t.Helper()
 	called := realBoot() / system.Tick
 	WaitFor(t, "a later clock tick", func() bool { return realBoot()/system.Tick > called+1 })
+
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = []string{callerEnv + "=" + strconv.Itoa(real) + " " + strconv.Itoa(effective)}
 	in, err := cmd.StdinPipe()
@@ -122,10 +124,12 @@ func NewCaller(t testing.TB, real, effective int) *Caller {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+
 	c := &Caller{T: t, Cmd: cmd, in: in, out: bufio.NewReader(out)}
 	if line := c.readLine(); line != "ready" {
 		t.Fatalf("caller: %s", line)
@@ -152,6 +156,7 @@ func (c *Caller) Ask(socket string, q wire.Question) wire.Answer {
 	if _, err := fmt.Fprintf(c.in, "%s %x\n", socket, data); err != nil {
 		c.T.Fatal(err)
 	}
+
 	took, reply, _ := strings.Cut(c.readLine(), " ")
 	if c.took, err = time.ParseDuration(took + "ns"); err != nil {
 		return wire.Answer{}

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// servePiece takes a piece that the host on this connection has signed.
+// servePiece accepts a recording chunk that the host on this connection has signed.
 func (b *ScriptedBroker) servePiece(w http.ResponseWriter, r *http.Request) {
 	data, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -26,6 +26,7 @@ func (b *ScriptedBroker) servePiece(w http.ResponseWriter, r *http.Request) {
 		b.t.Errorf("%s put a piece of %s: %v", host, signer, err)
 		return
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.refusePiece != nil {
@@ -39,14 +40,15 @@ func (b *ScriptedBroker) servePiece(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write([]byte("{}"))
 }
 
-// RefusePieces has the broker refuse each piece for which refuse returns a kind. With nil it takes all again.
+// RefusePieces makes the broker refuse each chunk for which refuse returns an error kind. Pass nil to accept all chunks
+// again.
 func (b *ScriptedBroker) RefusePieces(refuse func(recording.Header) broker.Kind) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.refusePiece = refuse
 }
 
-// Pieces returns the pieces that it has taken, in the order in which they came, with repetitions.
+// Pieces returns the chunks that the broker accepted, in order of arrival and including duplicates.
 func (b *ScriptedBroker) Pieces() []recording.Piece {
 	b.mu.Lock()
 	defer b.mu.Unlock()

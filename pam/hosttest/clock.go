@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// FakeClock is both clocks: real ones plus what a test adds to each; or, once they are stopped, that alone.
+// FakeClock provides a wall clock and a boot clock. Each is the real clock plus an offset that the test controls.
 type FakeClock struct {
 	mu         sync.Mutex
 	wall, boot time.Duration
@@ -24,7 +24,7 @@ func realBoot() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// Stop stops both clocks: only pass and set move them.
+// Stop freezes both clocks, so that only Pass and Set move them.
 func (c *FakeClock) Stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -22,7 +22,7 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// KeyServer is the address at which a provider lists its keys.
+// KeyServer is a fake of the endpoint at which an identity provider publishes its keys.
 type KeyServer struct {
 	t       testing.TB
 	server  *httptest.Server
@@ -82,7 +82,7 @@ func (s *KeyServer) AddTo(doc *policy.Document, p *brokertest.Provider) {
 	doc.Roles["db-admin"] = role
 }
 
-// Dial returns a connection to the server as a Unix socket, as a broker's pipe is.
+// Dial connects to the server through a Unix socket, as a broker's key pipe does.
 func (s *KeyServer) Dial() (*net.UnixConn, error) {
 	listener, err := net.Listen("unix", "@pim-test-"+brokertest.Nonce())
 	if err != nil {
@@ -114,7 +114,7 @@ func carry(near net.Conn, address string) {
 // KeyFetcher is where the machine's agent finds pim-keyfetch. Nothing listens there before StartKeyFetcher.
 func (m *Machine) KeyFetcher() link.KeyFetcher { return m.keyFetcher }
 
-// StartKeyFetcher serves what systemd starts pim-keyfetch for, inside the test's process.
+// StartKeyFetcher runs pim-keyfetch's service inside the test process, instead of through systemd.
 func (m *Machine) StartKeyFetcher() {
 	m.T.Helper()
 	dir, err := os.MkdirTemp("", "keyfetch") // the path of a socket must be short
@@ -126,6 +126,7 @@ func (m *Machine) StartKeyFetcher() {
 	if err != nil {
 		m.T.Fatal(err)
 	}
+
 	var calls sync.WaitGroup
 	calls.Go(func() {
 		for {

@@ -18,8 +18,8 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Machine is a host for tests: a real spool, real cgroups, real sudo parsers, and clocks that a test may set. Only PID
-// 1 is missing: cgroupUnits replaces systemd, which the tests in packaging/lab have for real.
+// Machine is a host for tests, with a real state directory, real cgroups, real sudo parsers, and clocks that a test can
+// set. CgroupUnits stands in for systemd. The tests in packaging/lab use the real systemd.
 type Machine struct {
 	T          testing.TB
 	Deployment *brokertest.Deployment
@@ -61,7 +61,7 @@ func NewMachine(t testing.TB, d *brokertest.Deployment) *Machine {
 	return m
 }
 
-// Spool opens the spool.
+// Spool opens the agent's state directory.
 func (m *Machine) Spool() *storage.Spool {
 	m.T.Helper()
 	s, err := storage.NewSpool(filepath.Join(m.Dir, "host"), m.Log.Logger(), m.Clock.Wall)
@@ -88,7 +88,7 @@ func (m *Machine) Enforce() {
 	}
 }
 
-// StoreDossier writes a dossier into the spool.
+// StoreDossier writes a grant proof into the state directory.
 func (m *Machine) StoreDossier(d broker.Dossier) broker.Stem {
 	m.T.Helper()
 	if err := m.Spool().PutDossier(d, nil); err != nil {
@@ -112,7 +112,8 @@ func (m *Machine) WantPresent(stem broker.Stem, want bool) {
 	}
 }
 
-// WaitPresent does the same for an agent that serves: its loop may be opening or ending the grant just now.
+// WaitPresent is like WantPresent, but waits, because a running agent may be in the middle of opening or ending the
+// grant.
 func (m *Machine) WaitPresent(stem broker.Stem, want bool) {
 	m.T.Helper()
 	WaitFor(m.T, string(stem)+" stands whole, or not at all", func() bool {
@@ -129,7 +130,7 @@ func WaitFor(t testing.TB, what string, holds func() bool) {
 		if time.Now().After(end) {
 			t.Fatalf("not within a minute: %s", what)
 		}
-		pause = min(pause*5/4, 100*time.Millisecond) // what it asks is work, also for what it waits for
+		pause = min(pause*5/4, 100*time.Millisecond) // back off, because polling slows down the code under test
 	}
 }
 
@@ -141,11 +142,11 @@ func ReadHostKeys(context.Context) ([]statement.Key, error) {
 	return []statement.Key{HostKey}, nil
 }
 
-// Groups of the tests' machine; none of them is this machine's.
+// groupBase is the group file of a Machine. It is unrelated to the groups of the computer that runs the tests.
 const groupBase = "root:x:0:\nwww:x:61133:\nlogs:x:61134:\ndocker:x:61135:\nhelpers:x:61135:\nheaven:x:0:\n" +
 	"staff:x:61136:alice\n"
 
-// NameService returns a name service that follows records as libnss-systemd does, without being this machine's.
+// NameService returns a fake name service that reads userdb files as libnss-systemd does.
 func (m *Machine) NameService() groups.NameService {
 	m.T.Helper()
 	n := groups.NameService{Getent: filepath.Join(m.Dir, "getent"), ID: filepath.Join(m.Dir, "id"),
@@ -154,6 +155,7 @@ func (m *Machine) NameService() groups.NameService {
 	if _, err := os.Stat(n.ID); err == nil {
 		return n
 	}
+
 	groups := filepath.Join(m.Dir, "group")
 	m.WriteFile(groups, groupBase, 0o644)
 	m.WriteFile(n.Switch, "passwd: files systemd\ngroup:\tfiles systemd # by hand\n", 0o644)
@@ -177,7 +179,7 @@ func (m *Machine) WriteFile(path, text string, mode os.FileMode) {
 	}
 }
 
-// Reports returns the reports that wait in the spool, in the order of their numbers, with batches expanded.
+// Reports returns the reports that are queued in the state directory, in order, with batches expanded.
 func (m *Machine) Reports() []statement.Report {
 	m.T.Helper()
 	files := m.Spool()
@@ -205,7 +207,7 @@ func appendEach(all []statement.Report, report statement.Report) []statement.Rep
 	return all
 }
 
-// FillReports makes the next agent find the spool's directory of reports full, but for some free places.
+// FillReports fills the report queue, so that the next agent to start has room for only free more reports.
 func (m *Machine) FillReports(free int) {
 	m.T.Helper()
 	for n := range MaxReports - free {
@@ -213,10 +215,10 @@ func (m *Machine) FillReports(free int) {
 	}
 }
 
-// MaxReports is how many reports may wait in the spool.
+// MaxReports is the capacity of the report queue.
 const MaxReports = 8192
 
-// CountFiles returns how many files a directory of the spool has.
+// CountFiles returns the number of files in a subdirectory of the state directory.
 func (m *Machine) CountFiles(dir string) int {
 	m.T.Helper()
 	files, err := os.ReadDir(filepath.Join(m.Dir, "host", dir))
@@ -226,7 +228,7 @@ func (m *Machine) CountFiles(dir string) int {
 	return len(files)
 }
 
-// WriteSpoolFile writes a file of the spool, whatever it holds.
+// WriteSpoolFile writes arbitrary data to a file in the state directory.
 func (m *Machine) WriteSpoolFile(data []byte, parts ...string) {
 	m.T.Helper()
 	m.WriteFile(m.Spool().Path(parts...), string(data), 0o600)

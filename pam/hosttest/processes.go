@@ -47,10 +47,11 @@ func StartProcesses(t *testing.T, cgroup system.Cgroup, many int) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Process.Kill(); _ = c.Wait() })
+
 	if err := errors.Join(MoveProcess(cgroup, c.Process.Pid), in.Close()); err != nil {
 		t.Fatal(err)
 	}
-	// each stands in every hierarchy
+	// PIDs lists each process once per cgroup hierarchy.
 	WaitFor(t, "a crowd", func() bool {
 		pids, err := cgroup.PIDs()
 		return err == nil &&

@@ -24,8 +24,7 @@ func NextRevision(d *brokertest.Deployment, edit func(*policy.Document)) policy.
 	return chain
 }
 
-// AddRoles adds a strict role and one without sudo to the policy.
-// AddRoles adds two variants of db-admin: db-strict needs a recent contact, and db-login has no sudo.
+// AddRoles adds two variants of db-admin: db-strict needs recent contact with a broker, and db-login has no sudo.
 func AddRoles(doc *policy.Document) {
 	strict := doc.Roles["db-admin"]
 	strict.Offline = policy.Offline{Mode: policy.OfflineStrict}
@@ -35,19 +34,19 @@ func AddRoles(doc *policy.Document) {
 	doc.Roles["db-login"] = login
 }
 
-// DBAdminDossier makes ten minutes of db-admin that bob approved.
+// DBAdminDossier returns a function that builds the proof of a ten-minute db-admin grant, approved by bob.
 func DBAdminDossier(p statement.Person, host statement.HostName) func(*brokertest.Deployment) broker.Dossier {
 	return func(d *brokertest.Deployment) broker.Dossier {
 		return d.Dossier(p, "db-admin", host, 600, d.Keys[p], "bob")
 	}
 }
 
-// StrictDossier returns ten minutes of db-strict for alice.
+// StrictDossier returns the proof of a ten-minute db-strict grant for alice.
 func StrictDossier(d *brokertest.Deployment) broker.Dossier {
 	return d.Dossier("alice", "db-strict", "db1", 600, d.Keys["alice"], "bob")
 }
 
-// SignRestore returns dave's statement that the brokers go on from a record of 200 events.
+// SignRestore returns dave's signed message that the brokers were restored from an audit log of 200 events.
 func SignRestore(d *brokertest.Deployment, edit func(*statement.Restore)) statement.Proof {
 	body := statement.Restore{Head: d.Head(statement.KindRestore, "dave"), Epoch: 1, Size: 200,
 		Root: NewRecord(d.T, 200, Unchanged).Head.Root, Why: "all disks burnt"}

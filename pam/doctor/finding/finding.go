@@ -17,22 +17,23 @@ import (
 
 // Finding is one thing that is wrong with a host. Its JSON is that of `pim-hostd doctor -o json`.
 type Finding struct {
-	ID        ID     `json:"id"`
-	Where     string `json:"where"` // the file, program or account concerned; host.yaml names it, so never reword it
-	What      string `json:"what"`  // for people; brokers compare that of an accepted finding, so never reword those
-	Next      string `json:"next"`  // for people: what to do
+	ID    ID     `json:"id"`
+	Where string `json:"where"` // the file, program or account concerned; host.yaml names it, so never reword it
+	// Describes the problem; never reword it for an acceptable finding, because brokers compare the text.
+	What      string `json:"what"`
+	Next      string `json:"next"` // tells the user what to do about it
 	Kind      Kind   `json:"kind,omitzero"`
 	Withholds Parts  `json:"withholds,omitzero"` // what the agent refuses because of it
-	Accepted  bool   `json:"accepted,omitzero"`  // by root, in host.yaml
+	Accepted  bool   `json:"accepted,omitzero"`  // root has accepted the finding in host.yaml
 
 	Fails   Parts             `json:"fails,omitzero"`   // what sshd or sudo refuses although the agent allows it
 	Account statement.Account `json:"account,omitzero"` // if set, logins fail, or lack a recording, only as this account
 }
 
-// OwnAccounts is the Account of a finding under which logins fail only to the own accounts of holders.
+// OwnAccounts is the Account of a finding that breaks only logins to users' own accounts.
 const OwnAccounts statement.Account = "own.accounts"
 
-// MadeAccounts is the Where of OwnAccountsClosed if it concerns only the accounts that the host makes.
+// MadeAccounts is the Where of an OwnAccountsClosed finding that affects only accounts that the host creates.
 const MadeAccounts = "made accounts"
 
 // Kind says what a finding means for grants.
@@ -40,15 +41,18 @@ type Kind string
 
 // The closed set of kinds.
 const (
-	// Written: somebody changed what enforce wrote. The agent writes it again, and withholds only if that fails.
+	// Written means that a file that enforce wrote was changed. The agent restores it, and blocks access only if that
+	// fails.
 	Written Kind = "written"
-	// Mended: like Written, but the change only keeps somebody out, or removes the end of custodians' sessions.
+	// Mended is like Written, but the change only locks somebody out or keeps break-glass sessions from expiring.
 	Mended Kind = "mended"
-	// Widens: our own certificates, rules or groups would give more than a grant says. That part is withheld.
+	// Widens means that our certificates, rules or groups would give more than a grant allows. That kind of access is
+	// blocked.
 	Widens Kind = "widens"
 	// OtherWay: somebody can get privileges without a grant. Grants continue.
 	OtherWay Kind = "other_way"
-	// Unread: something cannot be read, or a tool refuses it. Of Withholds, only what was withheld before stays so.
+	// Unread means that a file cannot be read, or that a tool rejects it. The parts in Withholds stay blocked only if
+	// an earlier finding had already blocked them.
 	Unread Kind = "unread"
 	// Unfit: the host cannot do its work, or needs a repair. Nobody gains a privilege.
 	Unfit Kind = "unfit"
@@ -58,7 +62,7 @@ const (
 	Warning Kind = "warning"
 )
 
-// Part is a part of what a grant gives.
+// Part is one kind of access that a grant gives.
 type Part string
 
 // The closed set of parts.
@@ -91,8 +95,8 @@ func (p Parts) All() []Part {
 // Has reports whether a part is in the set.
 func (p Parts) Has(part Part) bool { return slices.Contains(p.All(), part) }
 
-// SpoilsRecording reports whether the finding keeps a part from being recorded whole: RecordedSudo, or RecordedLogins as
-// one of the accounts.
+// SpoilsRecording reports whether the finding prevents a complete session recording. part is RecordedSudo, or
+// RecordedLogins for a login to one of the given accounts.
 func (f Finding) SpoilsRecording(part Part, accounts ...statement.Account) bool {
 	return f.Withholds.Has(part) && (f.Account == "" || slices.Contains(accounts, f.Account))
 }

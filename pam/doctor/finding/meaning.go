@@ -1,17 +1,17 @@
 package finding
 
-// Subject tells the cases of an id apart that mean different things for grants. It is one of these constants, or the
-// name of the PAM service or sudo option concerned.
+// Subject distinguishes findings that share an id but affect grants differently. It is one of the constants below, or
+// the name of the PAM service or sudo option concerned.
 type Subject string
 
-// Subjects that are no service or option.
+// Subjects other than PAM services and sudo options.
 const (
 	AboutPrincipals     Subject = "principals"      // the sshd keywords that make sshd ask the agent
-	AboutServiceAccount Subject = "service account" // a sudo rule that names no person's account
+	AboutServiceAccount Subject = "service account" // a sudo rule that names no user's account
 	AboutLoginSessions  Subject = "login sessions"  // the shared PAM stack that calls pam_systemd
 	AboutRoot           Subject = "root"            // root's own user manager
 	AboutOthersFiles    Subject = "others' files"   // an account or a unit file that enforce may not change
-	AboutSkippedLine    Subject = "skipped line"    // a line of sudoers that sudo goes on without
+	AboutSkippedLine    Subject = "skipped line"    // a line of sudoers that sudo skips
 )
 
 // New returns a finding with the Kind and Withholds of its id.
@@ -27,7 +27,7 @@ func NewAbout(about Subject, id ID, where, what, next string) Finding {
 func meaning(id ID, about Subject) (Kind, Part) {
 	switch id {
 	case ConsoleMode, FileChanged, FileGone, PAMMovesSessions, SchedulerOpen:
-		return Written, "" // what a changed file opens has ids of its own, and cron and at ask PAM too
+		return Written, "" // any bypass that the change causes is a separate finding, and cron and at also ask PAM
 	case AccountNotGoverned, UserManager:
 		return Written, Logins // a session, or what it starts, would be in no grant's unit
 	case SudoersNoDeny:
@@ -67,9 +67,9 @@ func meaning(id ID, about Subject) (Kind, Part) {
 			return Widens, Logins // pam_systemd would move a login out of its grant's unit
 		}
 		if about == "sudo" {
-			return Widens, SudoRules // or a sudo run
+			return Widens, SudoRules // pam_systemd would move a sudo command out of its grant's unit
 		}
-		return OtherWay, "" // services that lose our line have ids of their own
+		return OtherWay, "" // each service that loses our line gets a separate finding
 	case PAMEndsBeforeOurs, PAMNotCalled:
 		switch about {
 		case "sshd":
@@ -112,7 +112,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case FilesExhausted, NameServiceHangs, PIDsExhausted, PolicyNotApplied:
 		return Unfit, ""
 	case PolicyPending:
-		return Connection, "" // it passes in seconds after an ordinary revision, and must raise no alert
+		return Connection, "" // this clears within seconds of an ordinary revision, so it must not raise an alert
 
 	case UserServices:
 		if about == AboutRoot {
@@ -133,7 +133,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		DailyCeiling, HostUnknown, NotFollowing, PolicyDelayed, ProviderUnreachable, RecordNotBelieved, UplinkDown:
 		return Connection, ""
 	}
-	return OtherWay, "" // an unknown id raises an alarm and locks nobody out
+	return OtherWay, "" // an unknown id raises an alert but locks nobody out
 }
 
 // CannotRead returns the finding for a file that cannot be read: anything could be in it.

@@ -13,15 +13,15 @@ import (
 // restWatch runs Checks.Rest.
 type restWatch struct {
 	m           *Monitor
-	mode        statement.Mode    // at the last check; "" before the first
-	found       []finding.Finding // by it
-	fingerprint string            // before it
-	checkedAt   time.Duration     // boottime at its end
-	nextCheckAt time.Duration     // boottime of the next check without a change
+	mode        statement.Mode    // the host's mode at the last check; "" before the first
+	found       []finding.Finding // the findings of the last check
+	fingerprint string            // taken just before the last check
+	checkedAt   time.Duration     // boottime when the last check ended
+	nextCheckAt time.Duration     // boottime when the next check is due if nothing changes
 }
 
-// poll runs the checks when it is time, when the mode has changed, or when a file has: at once if that may have
-// repaired a finding, and else no sooner than retryPause after the last check.
+// poll runs the checks when they are due, or when the mode or a file has changed. A changed file triggers them at once
+// if there are findings that it may have fixed, and otherwise no sooner than retryPause after the last check.
 func (w *restWatch) poll(ctx context.Context) time.Duration {
 	m := w.m
 	mode := w.m.mode()
@@ -29,6 +29,7 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 	if mode == w.mode && m.c.Clock.Boot() < w.nextCheckAt && (resting || m.fingerprint() == w.fingerprint) {
 		return 0
 	}
+
 	w.fingerprint = m.fingerprint()
 	brokers := m.c.Agent.Snapshot().Chain.Current().Brokers
 	found, err := m.c.Checks.Rest(ctx)
@@ -41,11 +42,13 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 			Where: "pim-hostd doctor --rest", Kind: finding.Unread, Next: "pim-hostd doctor",
 			What: "cannot check this host: " + err.Error()})
 	}
+
 	reaches := slices.DeleteFunc(slices.Sorted(maps.Keys(brokers)), func(name statement.BrokerName) bool {
 		return err != nil || slices.ContainsFunc(found, func(f finding.Finding) bool {
 			return f.ID == finding.UplinkDown || (f.ID == finding.BrokerUnreachable && f.Where == string(name))
 		})
 	})
+
 	found = slices.DeleteFunc(found, isKnownToAgent)
 	w.nextCheckAt = m.c.Clock.Boot() + m.pauseAfter(found)
 	if len(reaches) < len(brokers) {
@@ -55,9 +58,10 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 		m.forgetInputs()
 	}
 	if len(found) > 0 && !slices.Equal(found, w.found) {
-		// the finding may be true for a moment only, as while a revision arrives
+		// Check again soon, because a new finding may be transient, for example while a revision is being applied.
 		w.nextCheckAt = m.c.Clock.Boot() + retryPause
 	}
+
 	w.mode = mode
 	w.found = found
 	w.checkedAt = m.c.Clock.Boot()

@@ -14,25 +14,25 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// There is no list of reasons to refuse here: effectsOf makes up a new grant for each role, and asks MayStartPart, as a
-// login does. So a new reason to refuse shows in `pim-ssh host list` by itself.
+// This file keeps no list of the reasons why access is refused. Instead, effectsOf builds a sample grant for each role
+// and calls MayStartPart, as a login does, so any new reason appears in `pim-ssh host list` automatically.
 
-// effect is a finding, with what a new grant could not start because of it.
+// effect is a finding, together with the kinds of access and the roles that it blocks for a new grant.
 type effect struct {
 	finding.Finding
-	Parts    []finding.Part       // sorted; of Logins, Sudo and Groups
+	Parts    []finding.Part       // a sorted subset of Logins, Sudo and Groups
 	Roles    []statement.RoleName // sorted
-	AllRoles bool                 // Roles are all that reach this host
+	AllRoles bool                 // Roles contains every role that applies to this host
 
-	Unrecorded []statement.RoleName // sorted; what starts under them may lack its recording
+	Unrecorded []statement.RoleName // the roles whose sessions may go unrecorded, sorted
 }
 
 // maxHarmlessSkew is how many seconds the clocks of host and broker may differ without a finding. It is a sixth of how
 // far ahead a signed message may be dated.
 const maxHarmlessSkew statement.Seconds = 10
 
-// effectsOf returns the findings, and one more for each other reason why a grant that brokers opened at this moment
-// would be refused. Those that refuse something come first.
+// effectsOf returns the effect of each finding, and adds a finding for every other reason why a grant issued now would
+// be refused. Findings that block access come first.
 func effectsOf(s ledger.Snapshot, found []finding.Finding) []effect {
 	skew := s.Skew
 	var all effects
@@ -42,6 +42,7 @@ func effectsOf(s ledger.Snapshot, found []finding.Finding) []effect {
 	if max(skew, -skew) <= maxHarmlessSkew {
 		skew = 0
 	}
+
 	samples := sampleGrants(s, s.Now().Add(-skew))
 	for _, g := range samples {
 		for _, part := range partsOf(g) {
@@ -52,6 +53,7 @@ func effectsOf(s ledger.Snapshot, found []finding.Finding) []effect {
 			all.addUnrecorded(part, g)
 		}
 	}
+
 	for i := range all {
 		all[i].AllRoles = len(all[i].Roles) == len(samples)
 	}
@@ -80,7 +82,7 @@ func (all *effects) addFailures(found []finding.Finding, part finding.Part, g br
 	}
 }
 
-// addUnrecorded notes the role at each finding that spoils a recording which the role asks for and does not require.
+// addUnrecorded adds g's role to each finding that prevents recording, if the role has recording on but not required.
 func (all effects) addUnrecorded(part finding.Part, g broker.Grant) {
 	for i, c := range all {
 		if g.Record == policy.RecordOn && c.SpoilsRecording(recordedParts[part], g.Logins()...) {
@@ -96,8 +98,8 @@ func withSorted[T cmp.Ordered](sorted []T, one T) []T {
 	return sorted
 }
 
-// sampleGrants makes up a grant that begins at a time for each role that reaches this host. A host that no role
-// reaches gets one for a login, so that it says what would keep its first role from working.
+// sampleGrants returns a hypothetical grant, starting at from, for each role that applies to this host. If no role
+// applies, it returns one login grant, so that the host still reports what would break its first role.
 func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
 	doc := s.Chain.Current()
 	sample := func(name statement.RoleName, role policy.Role) broker.Grant {
@@ -107,6 +109,7 @@ func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
 			Asked: max(from, s.Host.Restored+1, s.Host.Admitted), Newest: from, From: from,
 			Until: from.Add(role.Default), Expires: doc.Expires}
 	}
+
 	var samples []broker.Grant
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		if role := doc.Roles[name]; role.Hosts.Selects(s.Host.Name, s.Host.Labels) {
@@ -142,7 +145,7 @@ func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
 		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
 }
 
-// recordedParts has the part that a finding withholds if a part cannot be recorded.
+// recordedParts maps a kind of access to the part that a finding withholds when that access cannot be recorded.
 var recordedParts = map[finding.Part]finding.Part{finding.Logins: finding.RecordedLogins, finding.Sudo: finding.RecordedSudo}
 
 // lacksRecording reports whether the agent refuses a part of a grant because the finding spoils its recording.
@@ -150,11 +153,12 @@ func lacksRecording(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	return g.Record == policy.RecordRequired && f.SpoilsRecording(recordedParts[part], g.Logins()...)
 }
 
-// findingOf names a reason to refuse, and the next step.
+// findingOf converts a refusal from MayStartPart into a finding with a suggested next step.
 func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Finding {
 	if withheld := (ledger.FindingError{}); errors.As(err, &withheld) {
 		return withheld.Finding
 	}
+
 	f := finding.New(finding.GrantingStopped, "agent", err.Error(), "journalctl -u pim-hostd -p err")
 	skewed := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.ClockSkew })
 	disbelief := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.RecordNotBelieved })

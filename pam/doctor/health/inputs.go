@@ -30,6 +30,7 @@ func (m *Monitor) compareInputs(ctx context.Context) {
 			m.c.Log.Info("cannot tell whether this host has changed, so all checks run every five minutes", "error", err)
 		}
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if inputs == "" || inputs != m.inputs {
@@ -38,8 +39,8 @@ func (m *Monitor) compareInputs(ctx context.Context) {
 	m.inputs = inputs
 }
 
-// forgetInputs is called when a check's findings change. The last hash then belongs to other findings, so
-// the same hash must not confirm the new ones.
+// forgetInputs discards the hash of the inputs when a check's findings change. The hash was taken for the old findings,
+// so seeing it again does not show that the new findings are still current.
 func (m *Monitor) forgetInputs() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

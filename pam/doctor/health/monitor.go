@@ -23,37 +23,37 @@ type Agent interface {
 	IsApplyingPolicy() bool
 	// OwnFindings returns what the agent knows to be wrong without any check.
 	OwnFindings() []finding.Finding
-	// SetFindings hands over what Checks.Access found.
+	// SetFindings passes the results of Checks.Access to the agent.
 	SetFindings([]finding.Finding)
-	// CheckSudo asks sudo what it understands, and returns when the rules of grants are written for it.
+	// CheckSudo detects which features the installed sudo supports, and returns once the grants' rules match them.
 	CheckSudo(context.Context)
 }
 
-// Reports takes what the record is to know.
+// Reports receives the reports that go to the audit log.
 type Reports interface {
 	Put(statement.Report)
 	// PrivilegesChanged is called when the findings that root accepts may have changed.
 	PrivilegesChanged()
 }
 
-// Checks are doctor's checks. They run in processes outside the agent's unit. One that is nil is left out.
+// Checks are doctor's checks. They run in processes outside the agent's unit. A nil check is skipped.
 type Checks struct {
 	// Fingerprint changes with the files that the checks read, and costs next to nothing.
 	Fingerprint func() string
 	// Inputs returns a hash of what Access and Rest depend on, on a host that enforces. It covers much more than
 	// Fingerprint, and costs a fraction of the checks.
 	Inputs func(ctx context.Context) (string, error)
-	// Access finds ways past the grants on a host that enforces.
+	// Access finds ways to bypass grants on an enforcing host.
 	Access func(ctx context.Context) ([]finding.Finding, error)
-	// Rest finds whatever else keeps this host from its work.
+	// Rest finds all other problems that keep this host from working.
 	Rest func(ctx context.Context) ([]finding.Finding, error)
 	// Trial finds what enforce would refuse on a host that observes.
 	Trial func(ctx context.Context) ([]finding.Finding, error)
-	// Repair puts back what enforce wrote.
+	// Repair restores the files that enforce wrote.
 	Repair func(ctx context.Context) error
 }
 
-// Config is the host as a Monitor sees it.
+// Config holds a Monitor's dependencies.
 type Config struct {
 	Agent   Agent
 	Reports Reports
@@ -63,7 +63,7 @@ type Config struct {
 	Clock   clock.Clock
 	Log     *slog.Logger
 	RunDir  string // /run/pim-ssh
-	Version string // of this program
+	Version string // this program's version
 }
 
 // Monitor watches this host's health.
@@ -75,11 +75,11 @@ type Monitor struct {
 	fingerprintMu sync.Mutex    // one call of Checks.Fingerprint at a time
 	inputChanges  atomic.Uint64 // how often Checks.Inputs has changed or failed
 
-	mu         sync.Mutex             // guards the results of the checks, below; never held during one
-	accessMode statement.Mode         // in which Checks.Access last ran; "": not yet
+	mu         sync.Mutex             // guards the fields below; never held while a check runs
+	accessMode statement.Mode         // the host's mode when Checks.Access last ran, or ""
 	rest       []finding.Finding      // what Checks.Rest found last
-	restMode   statement.Mode         // in which it ran; "": not yet
-	reaches    []statement.BrokerName // the brokers that answered it
+	restMode   statement.Mode         // the host's mode when Checks.Rest last ran, or ""
+	reaches    []statement.BrokerName // the brokers that Checks.Rest could reach
 	trial      []finding.Finding      // what enforce would refuse
 	tried      bool                   // enforce was tried since the host began to observe
 	inputs     string                 // the last result of Checks.Inputs; "": unknown
@@ -90,28 +90,29 @@ func New(c Config) *Monitor {
 	return &Monitor{c: c, startedAt: c.Clock.Boot(), logged: clock.NewThrottle(c.Clock)}
 }
 
-// Run checks the host and publishes its state until ctx ends. It returns when the last check has ended, and checks ask
-// the agent: so the agent must answer until then.
+// Run checks the host and publishes its state until ctx ends, then waits for running checks to finish. The checks query
+// the agent, so the agent must keep answering until Run returns.
 func (m *Monitor) Run(ctx context.Context) {
-	m.logNew(m.c.Agent.Snapshot().Findings.All) // the last agent's
+	m.logNew(m.c.Agent.Snapshot().Findings.All) // findings left by the previous agent process
 	var tasks sync.WaitGroup
 	if m.c.Checks.Access != nil {
 		tasks.Go(func() { m.repeat(ctx, (&accessWatch{m: m}).poll) })
 	}
-	if m.c.Checks.Rest != nil { // apart from Access, because brokers that do not answer delay it
+	if m.c.Checks.Rest != nil { // runs separately from Access, because unreachable brokers delay it
 		tasks.Go(func() { m.repeat(ctx, (&restWatch{m: m}).poll) })
 	}
 	if m.c.Checks.Inputs != nil {
 		tasks.Go(func() { m.watchInputs(ctx) })
 	}
+
 	m.publish(ctx)
 	tasks.Wait()
 }
 
 const (
-	pollPause  = 2 * time.Second  // between two fingerprints
+	pollPause  = 2 * time.Second  // how often the fingerprint is compared
 	checkPause = 5 * time.Minute  // the longest time before a change that Checks.Fingerprint misses is noticed
-	retryPause = 30 * time.Second // after a check that failed, or found something else than the one before
+	retryPause = 30 * time.Second // the wait after a check that failed or whose findings changed
 )
 
 // repeat calls poll until ctx ends. poll returns the pause before the next call, or 0 for the next tick.
@@ -125,8 +126,9 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 	}
 }
 
-// fingerprint also changes with Checks.Inputs, the brokers, this host's addresses, and each revision that has
-// recordings or Unix groups: it may need more checks, and change no file.
+// fingerprint extends Checks.Fingerprint so that it also changes with Checks.Inputs, the brokers and this host's
+// addresses. It includes the revision if the policy uses recordings or Unix groups, because such a revision may need
+// more checks without changing any file.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()

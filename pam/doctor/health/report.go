@@ -12,15 +12,15 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// The record gets the host's state as a report: alerts come from it, and older brokers have nothing else. A host
-// whose state comes and goes must not fill the record, so reports are rationed. Bad news is exempt: that the host has
-// stopped enforcing, or has a finding with an id that is new. So the record may be late in saying that something was
-// mended, and is not late in saying that something broke.
+// The host also reports its state to the audit log, because alerts are derived from the log and older brokers have no
+// other source. Reports are rate-limited so that a flapping host cannot fill the log. Bad news is exempt from the
+// limit: the host has stopped enforcing, or has a finding with a new id. So the log may show a fix late, but never a
+// failure.
 
 const (
 	repeatAfter    = 24 * time.Hour
-	maxReports     = 10 // rationed reports in reportPeriod
-	maxModeReports = 30 // reports in reportPeriod that the host enforces again
+	maxReports     = 10 // the most rate-limited reports per reportPeriod
+	maxModeReports = 30 // the most reports per reportPeriod that the host is enforcing again
 	reportPeriod   = time.Hour
 )
 
@@ -28,19 +28,19 @@ const (
 type stateReporter struct {
 	m *Monitor
 
-	mode     statement.Mode // of the last report; "" before the first
-	summary  string         // its ids and names
-	sentAt   time.Duration  // its boottime
-	reported []string       // the ids in the last rationed report and in all since
+	mode     statement.Mode // the mode in the last report; "" before the first
+	summary  string         // the names of the findings in the last report
+	sentAt   time.Duration  // boottime of the last report
+	reported []string       // the finding ids in the last rate-limited report and all later reports
 
 	rationed, enforcing ration
 	since               map[finding.ID]time.Duration // boottime since which each of the agent's own findings has lasted
 }
 
-// ration counts reports within reportPeriod, by their boottimes.
+// ration is a rate limiter. It holds the boottimes of the reports sent within reportPeriod.
 type ration []time.Duration
 
-// take counts one more report, unless there are so many already.
+// take counts one more report, or returns false if the limit has been reached.
 func (r *ration) take(now time.Duration, most int) bool {
 	*r = slices.DeleteFunc(*r, func(at time.Duration) bool { return now-at > reportPeriod })
 	if len(*r) >= most {
@@ -61,6 +61,7 @@ func (r *stateReporter) report(state assessment) {
 	}
 	slices.Sort(names)
 	summary := strings.Join(names, "\n")
+
 	switch {
 	case r.mode == statement.Enforcing && state.mode == statement.Observing:
 	case r.mode == statement.Observing && state.mode == statement.Enforcing && r.enforcing.take(now, maxModeReports):
@@ -71,6 +72,7 @@ func (r *stateReporter) report(state assessment) {
 	case !slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(r.reported, id) }):
 		return
 	}
+
 	r.mode = state.mode
 	r.summary = summary
 	r.sentAt = now
@@ -79,8 +81,8 @@ func (r *stateReporter) report(state assessment) {
 		Mode: state.mode, Version: r.m.c.Version, Items: itemsOf(found)})
 }
 
-// lasting returns the findings that belong in the record. It leaves out those about the connection, which are over when
-// a report arrives, and those of the agent that have lasted only a moment.
+// lasting returns the findings that belong in the audit log. It omits connection problems, which are over by the time a
+// report arrives, and those of the agent's own findings that have only just appeared.
 func (r *stateReporter) lasting(state assessment, now time.Duration) []finding.Finding {
 	var found []finding.Finding
 	since := map[finding.ID]time.Duration{}

@@ -43,15 +43,16 @@ type assessment struct {
 	applying bool // the host enforces, and has not applied the newest revision yet
 	reaches  []statement.BrokerName
 	findings []effect
-	checked  []finding.Finding // those of the findings that the doctor found
+	checked  []finding.Finding // the subset of findings that came from doctor's checks
 }
 
-// byDoctor reports whether a check of the doctor found something, and not the agent itself.
+// byDoctor reports whether c came from one of doctor's checks rather than from the agent itself.
 func (s assessment) byDoctor(c effect) bool { return slices.Contains(s.checked, c.Finding) }
 
 func (m *Monitor) assess() assessment {
 	now := assessment{mode: m.mode(), applying: m.c.Agent.IsApplyingPolicy()}
 	var rest []finding.Finding
+
 	m.mu.Lock()
 	now.reaches = m.reaches
 	if m.restMode == now.mode {
@@ -63,9 +64,10 @@ func (m *Monitor) assess() assessment {
 	}
 	now.checking = (m.c.Checks.Rest != nil && m.restMode != now.mode) || (m.c.Checks.Access != nil && m.accessMode != now.mode)
 	m.mu.Unlock()
-	s := m.c.Agent.Snapshot() // after accessMode, so that it has the findings of that check
+
+	s := m.c.Agent.Snapshot() // taken after reading accessMode, so that it includes that check's findings
 	if now.mode == statement.Observing {
-		s.Findings = ledger.Findings{} // they are from before it stopped enforcing
+		s.Findings = ledger.Findings{} // these findings date from when the host was enforcing
 	}
 	// Findings that root accepted are reported with the standing privileges.
 	now.checked = slices.DeleteFunc(slices.Concat(s.Findings.All, rest), func(f finding.Finding) bool {
@@ -84,7 +86,7 @@ func CheckSkew(skew statement.Seconds) []finding.Finding {
 		"run timedatectl on this host and on the brokers, and correct the clock that is wrong")}
 }
 
-// stateOf cuts an assessment to the size that brokers take.
+// stateOf converts an assessment to a State, truncated to the size that brokers accept.
 func (m *Monitor) stateOf(now assessment) hoststate.State {
 	state := hoststate.State{Mode: now.mode, Version: m.c.Version, PolicyVersion: policy.Version, Reaches: now.reaches,
 		Checking: now.checking || now.untried || now.applying, More: max(0, len(now.findings)-hoststate.MaxFindings)}

@@ -19,20 +19,20 @@ import (
 
 // Status is what the agent reports about itself to this host's doctor.
 type Status struct {
-	Revision uint64            `json:"revision"`         // of the policy in force
-	Heard    statement.Time    `json:"heard,omitzero"`   // the last contact; 0: never
+	Revision uint64            `json:"revision"`         // the current policy revision
+	Heard    statement.Time    `json:"heard,omitzero"`   // the last contact with a broker, or 0 if there was none
 	Skew     statement.Seconds `json:"skew"`             // how far this clock is ahead of that broker's
 	Granting bool              `json:"granting"`         // whether anything may start here at all
-	Why      string            `json:"why"`              // why not; cut to maxWhy bytes
-	Removed  bool              `json:"removed,omitzero"` // from the deployment: nothing will ever start here
+	Why      string            `json:"why"`              // why Granting is false, truncated to maxWhy bytes
+	Removed  bool              `json:"removed,omitzero"` // the host was removed from the deployment for good
 	Forked   bool              `json:"forked,omitzero"`  // the policy has a fork that root has not resolved
 	CopyAt   string            `json:"copy_at,omitzero"` // the address of a copy of this machine
 }
 
 const maxWhy = 300
 
-// ownFindingsFile has the findings that only the agent knows, as they were when it last answered with its status. They
-// do not fit into an answer.
+// ownFindingsFile holds the findings that only the agent knows, as of its last status reply. They go in a file because
+// they do not fit into the reply.
 const ownFindingsFile = "agent-findings.json"
 
 // ReadOwnFindings returns the findings that only the agent knows. Ask the agent for its status first.
@@ -59,6 +59,7 @@ func (m *Monitor) writeOwnFindings() error {
 			own = append(own, c.Finding)
 		}
 	}
+
 	path := filepath.Join(m.c.RunDir, ownFindingsFile)
 	if len(own) == 0 {
 		return atomicfile.RemoveNoSync(path)
@@ -75,6 +76,7 @@ func (m *Monitor) Status() string {
 	if err := m.writeOwnFindings(); err != nil {
 		m.c.Log.Error("cannot save the agent's findings; doctor does not show them", "error", err)
 	}
+
 	s := m.c.Agent.Snapshot()
 	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: s.Skew, Granting: s.Stopped == nil,
 		Removed: s.Removed != nil, Forked: errors.Is(s.Stopped, policy.ErrFork)}
@@ -89,6 +91,7 @@ func (m *Monitor) Status() string {
 		status.Granting = false
 		status.Why = ledger.ErrClockBehind.Error()
 	}
+
 	data, err := json.Marshal(status)
 	if err != nil {
 		return ""
@@ -96,7 +99,7 @@ func (m *Monitor) Status() string {
 	return string(data)
 }
 
-// ParseStatus reads an answer's text.
+// ParseStatus parses the text that Monitor.Status returns.
 func ParseStatus(text string) (Status, error) {
 	var s Status
 	err := statement.DecodeStrict([]byte(text), &s)

@@ -8,15 +8,16 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// trialPause is the least time before a trial of enforce, from the last one or from when the host began to observe. A
-// trial takes about a second of processor time and the lock on /etc, and many hosts enforce right after they enrol.
+// trialPause is the minimum wait before a dry run of enforce, counted from the previous run or from when the host began
+// to observe. A dry run uses about a second of CPU time and holds the lock on /etc, and many hosts enforce right after
+// they enrol.
 const trialPause = 10 * time.Second
 
 // trialWatch tries enforce on a host that observes. The zero value is for a host that has just begun to observe.
 type trialWatch struct {
-	fingerprint string        // before the last trial
+	fingerprint string        // taken just before the last trial
 	notBefore   time.Duration // boottime before which no trial runs; 0 before the first poll
-	nextTrial   time.Duration // boottime of the next trial without a change
+	nextTrial   time.Duration // boottime when the next trial is due if nothing changes
 }
 
 // poll runs a trial when the host has changed, and every few minutes.
@@ -32,6 +33,7 @@ func (w *trialWatch) poll(ctx context.Context, m *Monitor) {
 	if fingerprint == w.fingerprint && now < w.nextTrial {
 		return
 	}
+
 	m.c.Agent.CheckSudo(ctx)
 	found, err := m.c.Checks.Trial(ctx)
 	if ctx.Err() != nil {
@@ -41,6 +43,7 @@ func (w *trialWatch) poll(ctx context.Context, m *Monitor) {
 		found = []finding.Finding{finding.New(finding.EnforceUntried, "enforce",
 			"cannot test whether enforce would work here: "+err.Error(), "pim-hostd doctor")}
 	}
+
 	now = m.c.Clock.Boot()
 	*w = trialWatch{fingerprint: fingerprint, notBefore: now + trialPause, nextTrial: now + checkPause}
 	m.setTrial(slices.DeleteFunc(found, isKnownToAgent), true)

@@ -11,19 +11,19 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// accessWatch runs Checks.Access. A host that enforces may stop doing so unnoticed: somebody edits sshd_config, or
-// another sshd starts. So the watch compares a cheap fingerprint often, and checks everything whenever that changed,
-// and every hour. It puts back what enforce wrote, and hands all else to the agent.
+// accessWatch runs Checks.Access. Enforcement can break unnoticed, for example when somebody edits sshd_config or
+// starts another sshd. So the watch polls a cheap fingerprint, and runs all checks when it changes and once an hour. It
+// restores the files that enforce wrote, and passes the remaining findings to the agent.
 type accessWatch struct {
 	m           *Monitor
-	fingerprint string        // before the last check
-	nextCheckAt time.Duration // boottime of the next check without a change
-	hurried     bool          // the last check asked for the next one at once
+	fingerprint string        // taken just before the last check
+	nextCheckAt time.Duration // boottime when the next check is due if nothing changes
+	hurried     bool          // the last check scheduled an immediate retry
 	trial       trialWatch
 }
 
-// poll checks if it is time, and returns the pause after a check. It takes the fingerprint first: so a change
-// meanwhile gives another fingerprint, and another check.
+// poll runs the checks if they are due, and returns how long to pause afterwards. It takes the fingerprint before
+// checking, so that a change made during the checks triggers another round.
 func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	if !w.m.c.Agent.IsEnforcing() {
 		w.fingerprint = ""
@@ -31,18 +31,21 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 		w.trial.poll(ctx, w.m)
 		return 0
 	}
+
 	w.trial.forget(w.m)
 	began := w.m.c.Clock.Boot()
 	fingerprint := w.m.fingerprint()
 	if fingerprint == w.fingerprint && began < w.nextCheckAt {
 		return 0
 	}
+
 	w.fingerprint = fingerprint
 	findings, err := w.findAndRepair(ctx)
 	took := w.m.c.Clock.Boot() - began
 	if ctx.Err() != nil {
 		return 0
 	}
+
 	known := w.m.c.Agent.Snapshot().Findings.All
 	if err != nil {
 		findings = append(slices.DeleteFunc(slices.Clone(known), isUnread), finding.Finding{
@@ -52,14 +55,16 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	} else {
 		findings = append(findings, stillCounted(known, findings)...)
 	}
+
 	w.scheduleCheck(began+took, findings, err != nil || !slices.Equal(known, findings),
 		err == nil && slices.ContainsFunc(findings, finding.Finding.IsRepairable))
 	w.m.setFindings(findings, statement.Enforcing)
 	return max(pollPause, took)
 }
 
-// scheduleCheck sets the time of the next check. A change during a repair hides among the repair's own, and looks like
-// a repair that failed. So that is tried again at once, but not twice in a row.
+// scheduleCheck sets the time of the next check. If somebody edits a file during a repair, the edit cannot be told from
+// the repair's own changes, and the repair seems to have failed. So a failed repair is retried at once, but not twice
+// in a row.
 func (w *accessWatch) scheduleCheck(now time.Duration, found []finding.Finding, unsettled, unrepaired bool) {
 	if unsettled {
 		w.m.forgetInputs()
@@ -91,26 +96,28 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 	})
 }
 
-// findAndRepair checks everything. It repairs at once what enforce would repair, and only what is left counts: a new
-// version of this program may want other files than the last one wrote. It tries each repair once. When the host
-// changed during a check that found something, it checks once more, because half of the findings may be older than the
-// change.
+// findAndRepair runs the access checks, repairs what enforce can repair, and returns only the remaining findings,
+// because a new version of this program may simply expect different files than the old one wrote. Each repair is tried
+// once. If the host changed during a check that found something, the check is repeated once, because some findings may
+// be stale.
 func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
 	var tried []finding.Finding
 	for repeated := false; ; {
-		w.m.c.Agent.CheckSudo(ctx) // after each new fingerprint, which may be that of another sudo
+		w.m.c.Agent.CheckSudo(ctx) // a new fingerprint may mean that sudo was replaced
 		findings, err := w.m.c.Checks.Access(ctx)
 		if fingerprint := w.m.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
 			w.fingerprint = fingerprint
 			repeated = true
 			continue
 		}
+
 		isRepairable := func(f finding.Finding) bool {
 			return f.IsRepairable() && !slices.Contains(tried, f)
 		}
 		if err != nil || w.m.c.Checks.Repair == nil || !slices.ContainsFunc(findings, isRepairable) {
 			return findings, err
 		}
+
 		tried = append(tried, findings...)
 		w.m.logFindings("GRANTS CAN BE BYPASSED: restoring the configuration",
 			slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return f.Kind != finding.Written }))
@@ -163,10 +170,10 @@ func AcceptedPrivileges(findings []finding.Finding) []hostprivileges.Privilege {
 	return items
 }
 
-// maxLogged is how many lines of the journal the findings of one check take.
+// maxLogged limits how many findings logFindings writes to the journal.
 const maxLogged = 10
 
-// setFindings logs the findings that are new, and hands all to the agent. They were found in a mode.
+// setFindings logs the new findings and passes all findings to the agent. mode is the host's mode during the check.
 func (m *Monitor) setFindings(findings []finding.Finding, mode statement.Mode) {
 	before := m.c.Agent.Snapshot().Findings.All
 	m.logNew(slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return slices.Contains(before, f) }))
@@ -174,6 +181,7 @@ func (m *Monitor) setFindings(findings []finding.Finding, mode statement.Mode) {
 	if !slices.Equal(before, findings) && len(AcceptedPrivileges(slices.Concat(before, findings))) > 0 {
 		m.c.Reports.PrivilegesChanged()
 	}
+
 	m.mu.Lock()
 	changed := m.accessMode != mode
 	m.accessMode = mode

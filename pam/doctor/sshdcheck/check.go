@@ -30,6 +30,7 @@ func (h Host) ReadConfigs(servers sshd.Found) (worth []sshd.Server, found []find
 		found = append(found, finding.New(finding.Unreadable, "systemd", servers.ServicesErr.Error(),
 			"systemctl status"))
 	}
+
 	for _, s := range servers.Servers {
 		all, err := sshd.ReadConfig(s.ConfigFile())
 		if err != nil {

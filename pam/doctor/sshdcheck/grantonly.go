@@ -39,8 +39,8 @@ func (h Host) accountsToCheck(all sshd.Config) []statement.Account {
 	return h.GrantOnly[:min(1, len(h.GrantOnly))]
 }
 
-// verifyGrantOnly compares sshd's settings for a grant-only account with our keywords. UsePAM holds for the whole
-// server and is reported once.
+// verifyGrantOnly compares sshd's effective settings for a grant-only account with those in our drop-in. UsePAM applies
+// to the whole server, so it is reported once.
 func (h Host) verifyGrantOnly(s sshd.Server, account string, c sshd.Connection, have sshd.Settings) []finding.Finding {
 	var found []finding.Finding
 	for _, want := range h.GrantOnlySettings() {
@@ -91,10 +91,12 @@ func (h Host) verifyFirst(config string, all sshd.Config) []finding.Finding {
 		return []finding.Finding{finding.New(finding.SSHDNotIncluded, config, config+" does not include "+configfiles.SSHDDropIn,
 			"make this the first line of "+config+": Include /etc/ssh/sshd_config.d/*.conf")}
 	}
+
 	ours := map[string]string{}
 	for _, s := range slices.Backward(settings) {
 		ours[strings.ToLower(s.Keyword)] = s.Value
 	}
+
 	var found []finding.Finding
 	for _, d := range all {
 		switch want, cares := ours[d.Keyword]; {

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// verifyCA checks that only our drop-in trusts our CA's key, whichever file has it. Elsewhere sshd accepts its
-// certificates without asking the agent.
+// verifyCA checks that no TrustedUserCAKeys line outside our drop-in names a file with our CA's key. Such a line would
+// make sshd accept our certificates without asking the agent.
 func (h Host) verifyCA(all sshd.Config) []finding.Finding {
 	var found []finding.Finding
 	for _, d := range all {
@@ -30,7 +30,7 @@ func (h Host) verifyCA(all sshd.Config) []finding.Finding {
 // verifyOthers checks the other accounts, for a local connection and for those that a Match depends on.
 func (h Host) verifyOthers(ctx context.Context, s sshd.Server, others []statement.Account, from []sshd.Connection) []finding.Finding {
 	var found []finding.Finding
-	// With grant-only accounts, verifyGrantOnly has checked that.
+	// If there are grant-only accounts, verifyGrantOnly has already checked that sshd uses PAM.
 	needsPAM := len(h.GrantOnly) == 0 && (h.OwnLogins || h.ListedKeys != nil)
 	for _, account := range others {
 		name := string(account)
@@ -62,7 +62,7 @@ func (h Host) asksAgent(have sshd.Settings) bool {
 	})
 }
 
-// hasOurCA is false for a special file, which pam/doctor reports.
+// hasOurCA reports whether file contains one of our CA keys. It is false for a special file, which pam/doctor reports.
 func (h Host) hasOurCA(file string) bool {
 	text, err := system.ReadRegular(file)
 	if err != nil {

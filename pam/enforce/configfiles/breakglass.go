@@ -17,7 +17,7 @@ const (
 	CustodianKeysFile = "/etc/ssh/pim-ssh-breakglass"
 	// BreakglassUnitFile is the path of Plan.BreakglassUnit.
 	BreakglassUnitFile = "/etc/systemd/system/pim-breakglass@.service"
-	// EntriesDir has a file for each break-glass or console entry.
+	// EntriesDir has a file for each break-glass or console session.
 	EntriesDir = "/var/lib/pim-ssh/entries"
 	// RecordingsDir is where sudo records the sessions of custodians.
 	RecordingsDir = "/var/lib/pim-ssh/recordings"
@@ -27,18 +27,19 @@ const (
 // AllowUsers or ForceCommand, which must not keep custodians out.
 func (p Plan) CustodianSettings() []Setting {
 	return slices.Concat([]Setting{
-		// one for each key that is needed; sshd never accepts a key twice
+		// List publickey once for each required key. sshd never accepts the same key twice.
 		{"AuthenticationMethods", strings.TrimSuffix(strings.Repeat("publickey,", p.Breakglass.Needed), ",")},
 		{"AuthorizedKeysFile", CustodianKeysFile},
 		{"AuthorizedPrincipalsFile", "none"},
 		{"AuthorizedPrincipalsCommand", "none"}, // OpenSSH 8.7 to 9.3 ignore it after AuthorizedKeysCommand
 		{"AuthorizedKeysCommand", "none"},
 		{"TrustedUserCAKeys", "none"},
-		// an unreadable list refuses every key, and inside a Match "none" is the name of a file
+		// An unreadable revocation list would refuse every key. "none" cannot be used, because inside a Match block
+		// sshd reads it as a file name.
 		{"RevokedKeys", "/dev/null"},
 		{"PubkeyAuthentication", "yes"},
 		{"PubkeyAuthOptions", "none"},
-		// every sshd takes this name; PubkeyAcceptedAlgorithms came with OpenSSH 8.5
+		// Every sshd accepts this older keyword, whereas PubkeyAcceptedAlgorithms needs OpenSSH 8.5.
 		{"PubkeyAcceptedKeyTypes", p.custodianAlgorithms()},
 		{"MaxAuthTries", "20"}, // ssh offers every key in the ssh-agent
 	}, publicKeyAlone, []Setting{
@@ -54,7 +55,8 @@ func (p Plan) CustodianSettings() []Setting {
 	})
 }
 
-// custodianAlgorithms has Ed25519 only if a custodian needs it, so that a host which forbids it need make no exception.
+// custodianAlgorithms returns the key algorithms for break-glass logins. It includes Ed25519 only if a custodian has
+// such a key, so that a host that forbids Ed25519 needs no exception.
 func (p Plan) custodianAlgorithms() string {
 	const others = "ecdsa-sha2-nistp256,ecdsa-sha2-nistp384,ecdsa-sha2-nistp521,sk-ecdsa-sha2-nistp256@openssh.com," +
 		"rsa-sha2-512,rsa-sha2-256"
@@ -85,9 +87,9 @@ func (p Plan) CustodianKeys() string {
 	return b.String()
 }
 
-// BreakglassUnit returns the unit that holds a session of custodians. systemd ends it, whichever of our processes run.
-// It depends on no other unit, so that it starts on a machine that has not finished booting. Tools cannot stop it:
-// otherwise needrestart would, during an upgrade that custodians run in it.
+// BreakglassUnit returns the systemd unit that holds a break-glass session. systemd ends it on time even if none of our
+// processes run. It depends on no other unit, so that it starts on a machine that has not finished booting. It refuses
+// manual stops, because needrestart would otherwise stop it when custodians upgrade packages.
 func (p Plan) BreakglassUnit() string {
 	longest := fmt.Sprint(int64(p.Breakglass.Longest))
 	return header + `[Unit]

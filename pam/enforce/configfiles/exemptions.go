@@ -13,7 +13,7 @@ import (
 type Exempt struct {
 	Account  statement.Account
 	As       statement.Account
-	Commands []policy.Command // exact ones; never ALL
+	Commands []policy.Command // exact commands; never ALL
 	Patterns []policy.Pattern
 
 	KeepsSudoers bool // instead of commands: the host's own sudo rules continue to apply to the account
@@ -39,13 +39,14 @@ func (p Plan) KeepSudoers() []statement.Account {
 }
 
 // WithoutRefusedExemptions removes the exemptions that would bypass grants. It returns a finding for each of them, and
-// for each account whose risk host.yaml accepts. The other exemptions stay, because a new policy revision may give an
-// account that host.yaml exempts.
+// for each account whose risk host.yaml accepts. One refused exemption does not invalidate the others, because a new
+// policy revision can at any time give a role an account that host.yaml exempts.
 func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 	var found []finding.Finding
 	kept := p
 	kept.Exempt = nil
 	kept.ExemptKeys = nil
+
 	for _, k := range p.ExemptKeys {
 		about := p.checkExemptKey(k)
 		found = append(found, about...)
@@ -53,6 +54,7 @@ func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 			kept.ExemptKeys = append(kept.ExemptKeys, k)
 		}
 	}
+
 	for _, e := range p.Exempt {
 		about := p.checkExemptAccount(e.Account)
 		if err := e.CheckCommands(); err != nil {
@@ -63,6 +65,7 @@ func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 			kept.Exempt = append(kept.Exempt, e)
 		}
 	}
+
 	return kept, finding.Distinct(found)
 }
 

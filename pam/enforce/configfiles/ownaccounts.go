@@ -12,34 +12,37 @@ import (
 const (
 	// OwnKeysDir has the files of Plan.OwnKeyFiles.
 	OwnKeysDir = "/etc/ssh/pim-ssh-own-keys"
-	// directoryFile exists there if accounts that are not in /etc/passwd take only listed keys too. It names those that
-	// stay as they are.
+	// directoryFile exists in OwnKeysDir if accounts outside /etc/passwd are also limited to listed keys. It lists the
+	// accounts that are exempt from that.
 	directoryFile = ".directory"
 )
 
-// ListedKeys says which own accounts take only the keys that the policy lists.
+// ListedKeys says which users' own accounts accept only the keys that the policy lists.
 type ListedKeys struct {
-	Keys      map[statement.Account][]statement.Key // none: only a grant opens the account
-	Directory bool                                  // so do all accounts that are not in /etc/passwd, without keys
-	Except    []statement.Account                   // these stay as they are
+	Keys      map[statement.Account][]statement.Key // an account with no keys needs a grant to log in
+	Directory bool                                  // also covers all accounts outside /etc/passwd, with no keys
+	Except    []statement.Account                   // accounts that are not restricted
 }
 
-// ForChain is For with what needs earlier revisions too: a leaver's account or a former CA key is in no later one.
+// ForChain is like For, but adds what only earlier revisions know: the accounts of users who have left, and former CA
+// keys.
 func ForChain(platform Platform, chain policy.Chain, name statement.HostName, labels map[string]string) Plan {
 	doc := chain.Current()
 	p := For(platform, doc, name, labels)
 	p.AllCAs = chain.AllCAKeys()
+
 	only := doc.ListedKeysOnly
 	if only == nil || !only.Hosts.Selects(name, labels) {
 		return p
 	}
+
 	p.ListedKeys = &ListedKeys{Keys: map[statement.Account][]statement.Key{}, Directory: doc.HasDirectoryAccounts(),
 		Except: only.Except}
 	for _, account := range chain.PeoplesAccounts() {
 		p.ListedKeys.Keys[account] = nil
 	}
 	for person := range maps.Values(doc.People) {
-		if person.Account != "" { // a blocker has none
+		if person.Account != "" { // a blocker has no account
 			p.ListedKeys.Keys[person.Account] = person.Keys
 		}
 	}
@@ -49,8 +52,8 @@ func ForChain(platform Platform, chain policy.Chain, name statement.HostName, la
 // NoKeys is the file in OwnKeysDir of an account that takes no key.
 const NoKeys = header
 
-// WithMadeAccounts takes the keys from accounts that were made for grants. The PAM module refuses them anyway, but only
-// when ssh can no longer go on to a certificate.
+// WithMadeAccounts removes the listed keys of accounts that the host created for grants. The PAM module would refuse
+// those keys anyway, but too late for ssh to fall back to a certificate.
 func (p Plan) WithMadeAccounts(made []statement.Account) Plan {
 	if p.ListedKeys == nil {
 		return p
@@ -66,7 +69,7 @@ func (p Plan) WithMadeAccounts(made []statement.Account) Plan {
 	return p
 }
 
-// ListedKeyAccounts returns the accounts that take only listed keys by their name, sorted.
+// ListedKeyAccounts returns the individually named accounts that accept only listed keys, sorted.
 func (p Plan) ListedKeyAccounts() []statement.Account {
 	if p.ListedKeys == nil {
 		return nil
@@ -76,7 +79,8 @@ func (p Plan) ListedKeyAccounts() []statement.Account {
 	})
 }
 
-// ServiceAccounts returns the accounts of a directory that stay as they are: those that the policy or host.yaml names.
+// ServiceAccounts returns the directory accounts that are not limited to listed keys, because the policy or host.yaml
+// exempts them.
 func (p Plan) ServiceAccounts() []statement.Account {
 	accounts := slices.Clone(p.ListedKeys.Except)
 	for _, e := range p.Exempt {
@@ -98,11 +102,13 @@ func (p Plan) OwnKeyFiles() map[statement.Account]string {
 			files[account] += string(key) + "\n"
 		}
 	}
+
 	for _, k := range p.ExemptKeys {
 		if files[k.Account] != "" {
 			files[k.Account] += k.AuthorizedKey() + "\n"
 		}
 	}
+
 	if p.ListedKeys != nil && p.ListedKeys.Directory {
 		files[directoryFile] = header
 		for _, account := range p.ServiceAccounts() {
@@ -128,19 +134,23 @@ func (p Plan) ListedKeySettings() []Setting {
 	return settings
 }
 
-// CertificateSettings returns sshd's settings for all accounts, if OpensOwnAccounts. Nobody can make their principals file:
-// inside a Match, sshd takes "none" for a file in the account's home, and it logs /dev/null at each login.
+// CertificateSettings returns the sshd settings that apply to all accounts if OpensOwnAccounts is true. The principals
+// file is a path that nobody can create. The obvious values do not work: inside a Match block, sshd reads "none" as a
+// file in the account's home, and /dev/null causes a log line at each login.
 func (p Plan) CertificateSettings() []Setting {
 	return p.certificateSettings("/proc/pim-ssh-no-principals")
 }
 
-// OpensOwnAccounts reports whether sshd asks the agent about our certificates for every account. The policy does not
-// list the accounts of directory people, so no Match can name them. sshd has one set of CertificateSettings for an
-// account. So the administrator's own stay: ours would replace them, or mix with them so that nobody asks the agent.
+// OpensOwnAccounts reports whether sshd asks the agent about our certificates for every account. It has to be every
+// account, because the policy does not list the accounts of directory users, so no Match block can name them.
+//
+// It is false if the administrator has configured certificates. sshd has only one set of CertificateSettings per
+// account, so ours would replace theirs, or mix with them so that the agent is never asked.
 func (p Plan) OpensOwnAccounts() bool { return p.OwnLogins && p.OwnCertificates == "" }
 
-// ownAccountsBlocks must be the last of our Match blocks, because sshd takes the first value of each keyword. sshd 9.2
-// ignores an AuthorizedPrincipalsCommand after an AuthorizedKeysCommand.
+// ownAccountsBlocks returns the Match blocks for users' own accounts. They must come after our other blocks, because
+// sshd uses the first value of each keyword. Their order matters too: sshd 9.2 ignores an AuthorizedPrincipalsCommand
+// after an AuthorizedKeysCommand.
 func (p Plan) ownAccountsBlocks() (blocks string) {
 	if p.OpensOwnAccounts() {
 		blocks = matchUser("*,!root,!"+string(policy.BreakglassAccount), p.CertificateSettings())

@@ -20,8 +20,9 @@ const (
 	keepsSudoers = ".keeps-sudoers-"
 )
 
-// ModuleNames returns what the PAM module must refuse even while the agent is dead: the grant-only accounts, the
-// break-glass account unless custodians log in with their keys, and the settings whose names begin with a dot.
+// ModuleNames returns the file names in EnforcingDir, which tell the PAM module what to refuse even while the agent is
+// down. They are the grant-only accounts, the break-glass account (which only custodians' keys may log in to), and
+// markers for settings, which begin with a dot.
 func (p Plan) ModuleNames() []statement.Account {
 	names := slices.Clone(p.GrantOnly)
 	if p.Breakglass != nil {
@@ -36,8 +37,8 @@ func (p Plan) ModuleNames() []statement.Account {
 	return names
 }
 
-// InsideLine must stand directly before each line that CallsSystemd. Without it pam_systemd moves a process out of its
-// grant's unit into a new session, which does not end with the window.
+// InsideLine must come directly before each pam_systemd line. Without it, pam_systemd moves a process out of its
+// grant's unit into a new session, which would outlive the grant.
 const InsideLine = "session\t[success=1 default=ignore]\tpam_pim.so inside\n"
 
 // CallsSystemd reports whether a line of a PAM file calls pam_systemd.
@@ -48,8 +49,8 @@ func CallsSystemd(line string) bool {
 		slices.ContainsFunc(fields, func(word string) bool { return path.Base(word) == "pam_systemd.so" })
 }
 
-// NoPasswordLine stands first in sudo's auth phase. While the host enforces it refuses without a prompt, so that
-// pam_faillock counts nothing. It is ignored if the module is missing or older.
+// NoPasswordLine comes first in sudo's auth phase. While the host enforces, it refuses without prompting, so that
+// pam_faillock counts no failed attempt. It is ignored if the module is missing or too old.
 const NoPasswordLine = "auth\t[maxtries=die default=ignore]\tpam_pim.so\n"
 
 // CustodianLine ends a PAM phase successfully for custodians, whose keys sshd has accepted, and ignores everybody else.

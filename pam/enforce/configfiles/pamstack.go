@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// The functions of this file edit PAM files that belong to others. Every other line keeps its text and its meaning:
-// a jump such as [success=2] counts lines, so one that passes a line of ours is counted again.
+// The functions in this file edit PAM files that we do not own, without changing the meaning of the other lines. A jump
+// such as [success=2] counts lines, so it is adjusted when we add or remove a line that it skips.
 
 // modulePhases are the phases in which a shared stack calls our module.
 var modulePhases = []string{"account", "session"}
@@ -111,6 +111,7 @@ func (p PAM) CallsModule(text string, inside bool) bool {
 				rules = append(rules, line.rule())
 			}
 		}
+
 		ours := pamLine(moduleLine(phase)).rule()
 		at := slices.Index(rules, ours)
 		if len(rules) > 0 && (at < 0 || slices.Contains(rules[at+1:], ours) || !p.mayPrecedeModule(rules[:at], phase)) {
@@ -130,8 +131,9 @@ func (p PAM) mayPrecedeModule(rules []string, phase string) bool {
 	return !slices.ContainsFunc(rules, func(rule string) bool { return MayEnd(rule, phase) || CallsSystemd(rule) })
 }
 
-// MayEnd reports whether a line, with single spaces, can keep later lines from running. An account phase that ends with
-// a failure refuses. But sshd ignores a failed session phase, and sudo ignores one of the codes.
+// MayEnd reports whether a PAM rule, normalised to single spaces, can skip later lines and still admit the user. Ending
+// the account phase with a failure does not count, because that refuses access. In the session phase it does count,
+// because sshd ignores a failure there, and sudo ignores one of the error codes.
 func MayEnd(text, phase string) bool {
 	_, control, _ := strings.Cut(text, " ")
 	if values, bracketed := strings.CutPrefix(control, "["); bracketed {
@@ -187,8 +189,8 @@ func (s pamFile) String() string {
 	return text.Join(s, "")
 }
 
-// startOf returns where a phase that the file has begins. That is above the comments of its first line, because they may
-// open a block that the system's tool writes anew.
+// startOf returns the index at which a phase begins. The file must have that phase. The index is above any comments
+// before the phase's first line, because they may open a block that the system's tool regenerates.
 func (s pamFile) startOf(phase string) int {
 	i := slices.IndexFunc(s, func(line pamLine) bool { return line.phase() == phase || line.includes(phase) })
 	for i > 0 && s[i-1][0] == '#' && !strings.HasPrefix(string(s[i-1]), "#%PAM") {
@@ -208,9 +210,9 @@ var (
 	jumpPattern    = regexp.MustCompile(`=[1-9]\d{0,3}\b`)
 )
 
-// recount changes the jumps that pass a line which is added (+1) or removed (-1) at a place. It cannot count across an
-// include. A jump whose last skipped line is the removed one stays: insert makes none, so it was written for the line
-// behind ours.
+// recount adjusts the jumps that skip over a line that is being added (by is +1) or removed (-1) at index at. It cannot
+// count across an include. A jump is left alone if the removed line is the last line that it skips: insert never
+// produces such a jump, so its author meant to skip the line after ours.
 func (s pamFile) recount(at int, phase string, by int) {
 	between := 0
 	for i := at - 1; i >= 0 && !s[i].includes(phase); i-- {

@@ -13,22 +13,22 @@ import (
 type Plan struct {
 	Platform  Platform
 	GrantOnly []statement.Account // accounts that a role logs in as or runs commands as here: sorted, unique
-	Logins    []statement.Account // those of them that a role logs in as
-	SudoFrom  []statement.Account // those of them from which a role's sudo rules work
-	People    []statement.Account // accounts of people, who may hold a grant: sorted, unique
+	Logins    []statement.Account // the subset of GrantOnly that a role logs in as
+	SudoFrom  []statement.Account // the subset of GrantOnly from which a role's sudo rules work
+	People    []statement.Account // the own accounts of the policy's users: sorted, unique
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
-	AllCAs    []statement.Key     // those of every revision: sorted, unique
+	AllCAs    []statement.Key     // the CA keys of all revisions: sorted, unique
 	Permit    []policy.Permission // what any role here permits
 
-	GrantKeys  statement.KeyType  // what clients make for grants
+	GrantKeys  statement.KeyType  // the type of key that clients generate for grants
 	Console    policy.ConsoleMode // whether root's password opens the console
 	Breakglass *policy.Breakglass // nil: no custodians
 
-	PeoplesKeys  []statement.Key // in no order
-	HasDirectory bool            // accounts that People lacks may hold grants too, by a provider's word
+	PeoplesKeys  []statement.Key // the keys of all users in the policy, unsorted
+	HasDirectory bool            // SSO users whose accounts are not in People may also hold grants
 
-	OwnLogins  bool        // a role here opens its holder's own account
-	ListedKeys *ListedKeys // nil: own accounts take what the host's sshd and PAM accept
+	OwnLogins  bool        // a role here lets users log in to their own accounts
+	ListedKeys *ListedKeys // nil if own accounts are not limited to listed keys
 
 	RecordsLogins bool // a role here records its logins
 
@@ -37,16 +37,17 @@ type Plan struct {
 	Accept     []string           // from host.yaml: the names of accepted findings
 
 	CAFileShared    bool // sshd trusts CAFile for other accounts too, so its keys are commented out
-	OwnMaxAuthTries bool // the administrator has set it, and it stays
-	OwnLogLevel     bool // the administrator has set one that logs more than ours, and it stays
+	OwnMaxAuthTries bool // the administrator has set MaxAuthTries, so we keep it
+	OwnLogLevel     bool // the administrator's LogLevel is more verbose than ours, so we keep it
 
 	OwnCertificates string // where the administrator has set up certificates for sshd; "": nowhere
-	OwnAuthMethods  bool   // the administrator has set AuthenticationMethods, and it stays
+	OwnAuthMethods  bool   // the administrator has set AuthenticationMethods, so we keep it
 
 	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
 }
 
-// For returns the plan for a host by its name and its labels, which an operator signed. It has nothing of host.yaml.
+// For returns the plan for the host with this name and these operator-signed labels. It does not include the settings
+// from host.yaml.
 func For(platform Platform, doc *policy.Document, name statement.HostName, labels map[string]string) Plan {
 	p := Plan{Platform: platform, CAs: doc.CAKeys(), GrantKeys: doc.GrantKeyType(), Console: doc.Console,
 		Breakglass: doc.Breakglass}
@@ -63,12 +64,14 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 				(role.Record != policy.RecordNone && (len(role.Accounts) > 0 || role.OwnAccount != policy.OwnAccountNone))
 		}
 	}
+
 	for person := range maps.Values(doc.People) {
-		if person.Account != "" { // a blocker has none
+		if person.Account != "" { // a blocker has no account
 			p.People = append(p.People, person.Account)
 		}
 		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)
 	}
+
 	p.HasDirectory = doc.HasDirectoryAccounts()
 	p.GrantOnly = sortedSet(p.GrantOnly)
 	p.People = sortedSet(p.People)
@@ -105,7 +108,7 @@ func withAliases(accounts []statement.Account, uids map[statement.Account]uint32
 	return sortedSet(all)
 }
 
-// Accepts reports whether host.yaml accepts a finding, and may.
+// Accepts reports whether host.yaml accepts a finding, and the finding is of a kind that can be accepted.
 func (p Plan) Accepts(f finding.Finding) bool {
 	return f.IsAcceptable() && slices.Contains(p.Accept, f.Name())
 }

@@ -28,23 +28,23 @@ type Programs struct {
 
 // PAM is the layout of a system's PAM files, and the tool that generates its shared stacks.
 type PAM struct {
-	ModuleDir string // a pattern
+	ModuleDir string // a glob pattern
 	VendorDir string // libpam looks here for a service that has no file in /etc/pam.d
 
 	AccountStack        string   // the shared stack of the account phase
-	SessionStack        string   // that of logins, which calls pam_systemd
-	NoninteractiveStack string   // that of other sessions
+	SessionStack        string   // the shared session stack for logins, which calls pam_systemd
+	NoninteractiveStack string   // the shared session stack for everything else
 	Generated           []string // patterns for the files in /etc/pam.d that the tool writes
-	Include             string   // followed by a shared stack, the line that includes it in all phases; "" if none is used
+	Include             string   // the directive that includes a shared stack in all phases; "" if unused
 	SessionStart        []string // the first lines of the shared session stacks, which jump but cannot skip our line
 	CronService         string
 
 	Tool            string
-	Enable, Disable []string // its arguments, before the names of profiles
+	Enable, Disable []string // Tool's arguments, followed by the profile names
 	Env             []string
-	StateDirs       []string // where it writes, besides /etc
+	StateDirs       []string // where Tool writes, besides /etc
 	ProfileDir      string
-	ObserveProfile  string // calls our module
+	ObserveProfile  string // the profile that calls our module
 	EnforceProfile  string // keeps pam_systemd from moving a session out of its grant's unit
 }
 
@@ -73,10 +73,10 @@ type SSH struct {
 	SessionProgram string // exists since OpenSSH 9.8
 	PrivsepDir     string // sshd needs it even for -T, and systemd removes it with Service
 
-	Service, Socket, ConnectionService string // units
+	Service, Socket, ConnectionService string // the names of sshd's systemd units
 }
 
-// Sudo is where a system has its sudo. What that sudo understands is asked of the machine.
+// Sudo holds the paths of a system's sudo. The features that it supports are probed at run time.
 type Sudo struct {
 	Program, Visudo, Cvtsudoers string
 	PluginDirs                  []string
@@ -84,11 +84,11 @@ type Sudo struct {
 
 // Packages is a system's package tool, and its names for the packages that we need.
 type Packages struct {
-	InstallCommand, ReinstallCommand, RemoveCommand string   // for hints, before the name of a package
-	Verify                                          []string // prints a line that ends in its path for each altered file
+	InstallCommand, ReinstallCommand, RemoveCommand string   // shown in hints, followed by a package name
+	Verify                                          []string // the command that lists altered files, with the path last on each line
 	FileLists                                       string   // a pattern for the files that list what packages installed
-	ListFiles                                       []string // where there are no such files, the command that prints packages, files and digests
-	HookDirs                                        []string // where root's programs can be hooked into the tool
+	ListFiles                                       []string // without FileLists, the command that prints packages, files and digests
+	HookDirs                                        []string // directories where hooks that run as root can be added
 
 	Host, SSHD, Sudo, NSSSystemd, Libc, TimeSync string
 }
@@ -105,7 +105,7 @@ func (p Packages) Remove(name string) string { return p.RemoveCommand + " " + na
 // PrincipalsProgram is the helper by which sshd asks the agent for an account's principals.
 func (p Platform) PrincipalsProgram() string { return p.LibExecDir + "/pim-principals" }
 
-// EnterProgram saves and reports break-glass and console entries.
+// EnterProgram returns the path of the helper that logs and reports break-glass and console sessions.
 func (p Platform) EnterProgram() string { return p.LibExecDir + "/enter" }
 
 // ShortName returns the name by which people call sshd's service in systemctl and journalctl.

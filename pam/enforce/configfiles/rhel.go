@@ -6,8 +6,9 @@ const rpmFileFormat = `package %{NAME}.%{ARCH} %{EVR}\n[%{FILEDIGESTS} %{FILENAM
 // Authselect is the PAM.Tool of the RHEL family. A host may lack it, or not use it.
 const Authselect = "authselect"
 
-// RHEL returns the platform of the RHEL family from version 9, and of Amazon Linux 2023. It names what differs from
-// Debian. LibExecDir does not: there it is a link to /usr/libexec/pim-ssh, because the PAM module has the path built in.
+// RHEL returns the platform of the RHEL family from version 9, and of Amazon Linux 2023. It sets only what differs from
+// Debian. LibExecDir is the same, because the PAM module has that path built in. On RHEL it is a symlink to
+// /usr/libexec/pim-ssh.
 func RHEL() Platform {
 	p := Debian()
 	p.CronDir = "/var/spool/cron"

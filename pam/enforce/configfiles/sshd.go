@@ -20,8 +20,8 @@ const (
 	PenaltiesDropIn = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"
 )
 
-// Penalties keeps sshd from refusing everybody behind an address, custodians too, after a few logins without a grant
-// from there. sshd has no such setting for single accounts.
+// Penalties turns off sshd's penalty for failed logins. Otherwise a few attempts without a grant would lock out
+// everybody behind the same address, including custodians. sshd cannot set this per account.
 const Penalties = header + "PerSourcePenalties authfail:0s\n"
 
 // Setting is a line of sshd_config.
@@ -47,10 +47,11 @@ func (p Plan) certificateSettings(principalsFile string) []Setting {
 	}
 }
 
-// GrantOnlySettings returns sshd's settings for grant-only accounts: only certificates of our CA and exempt keys open
-// them, and the agent judges these.
-// It does not forbid what a role here permits. For that the host's own setting counts, and the
-// certificate: the agent refuses one that permits more than its role.
+// GrantOnlySettings returns sshd's settings for grant-only accounts. They accept only our CA's certificates and exempt
+// keys, which the agent then checks.
+//
+// A feature that some role here permits is not forbidden. It is left to the host's own setting and to the certificate,
+// and the agent refuses a certificate that permits more than its role.
 func (p Plan) GrantOnlySettings() []Setting {
 	all := slices.Concat(p.certificateSettings("none"), []Setting{
 		{"AuthorizedKeysFile", p.authorizedKeysFile()},
@@ -70,8 +71,8 @@ func (p Plan) GrantOnlySettings() []Setting {
 	return slices.DeleteFunc(all, p.leavesToHost)
 }
 
-// leavesToHost reports whether the host's own setting counts in place of one of ours. Ours loosens PermitRootLogin
-// only for a role that logs in as root.
+// leavesToHost reports whether we omit a setting so that the host's own value applies. We loosen PermitRootLogin only
+// if a role logs in as root.
 func (p Plan) leavesToHost(s Setting) bool {
 	switch s.Keyword {
 	case "PermitRootLogin":
@@ -83,8 +84,8 @@ func (p Plan) leavesToHost(s Setting) bool {
 	return slices.Contains(p.Permit, permission) || (permission == policy.PortForwarding && p.exemptsAnyCommand())
 }
 
-// GlobalSettings returns our settings for all accounts. At INFO sshd does not log whose certificate it refused, and by
-// which CA.
+// GlobalSettings returns our sshd settings for all accounts. It raises LogLevel, because at INFO sshd does not log the
+// owner and the CA of a certificate that it refuses.
 func (p Plan) GlobalSettings() []Setting {
 	if p.OwnLogLevel || !p.hasMatchBlocks() {
 		return nil
@@ -92,15 +93,15 @@ func (p Plan) GlobalSettings() []Setting {
 	return []Setting{{"LogLevel", "VERBOSE"}}
 }
 
-// forbiddenBy has the permission that a keyword of GrantOnlySettings forbids.
+// forbiddenBy maps a keyword of GrantOnlySettings to the permission that it forbids.
 var forbiddenBy = map[string]policy.Permission{
 	"AllowTcpForwarding":         policy.PortForwarding,
 	"AllowStreamLocalForwarding": policy.PortForwarding,
 	"AllowAgentForwarding":       policy.AgentForwarding,
 }
 
-// SSHD returns the sshd drop-in. It trusts our CA only inside Match blocks: outside, a certificate that names an
-// account would open it without asking the agent. Settings for other accounts stay, but for GlobalSettings.
+// SSHD returns the sshd drop-in. It trusts our CA only inside Match blocks, because elsewhere sshd would accept a
+// certificate that names an account without asking the agent. Other accounts are affected only by GlobalSettings.
 func (p Plan) SSHD() string {
 	var b strings.Builder
 	b.WriteString(header)
@@ -118,8 +119,8 @@ func (p Plan) SSHD() string {
 
 func (p Plan) hasMatchBlocks() bool { return len(p.AccountSettings()) > 0 || p.Breakglass != nil }
 
-// AccountSettings returns the settings of all our Match blocks but that of the custodians. Of two with one keyword the
-// first is the stricter.
+// AccountSettings returns the settings of all our Match blocks except the break-glass block. If a keyword appears
+// twice, the first value is the stricter.
 func (p Plan) AccountSettings() (all []Setting) {
 	if len(p.GrantOnly) > 0 {
 		all = p.GrantOnlySettings()
@@ -148,6 +149,7 @@ func (p Plan) CAKeys() string {
 		trusted = nil
 		b.WriteString("# All keys are disabled while another line of sshd's configuration trusts this file: pim-hostd doctor\n")
 	}
+
 	for _, k := range trusted {
 		b.WriteString(string(k) + "\n")
 	}
@@ -161,7 +163,7 @@ func (p Plan) CAKeys() string {
 
 func joinAccounts(accounts []statement.Account) string {
 	list := text.Join(accounts, ",")
-	if strings.Contains(list, "'") { // newer versions of sshd read it as a quote
+	if strings.Contains(list, "'") { // newer versions of sshd read an apostrophe as a quote
 		return `"` + list + `"`
 	}
 	return list

@@ -14,7 +14,7 @@ const (
 	SudoersRSFile = "/etc/sudoers-rs"
 	// SudoersDropIn is the path of Plan.Sudoers.
 	SudoersDropIn = "/etc/sudoers.d/zz-pim-ssh"
-	// GrantRulesDir has a sudoers file of the agent for each open grant.
+	// GrantRulesDir is where the agent writes a sudoers file for each open grant.
 	GrantRulesDir = "/run/pim-ssh/sudoers.d"
 	// TerminalLogDir is where sudo opens its log of a recorded run's terminal, which pim-record then takes over.
 	TerminalLogDir = "/run/pim-ssh/iolog"
@@ -34,6 +34,7 @@ func (p Plan) Sudoers() string {
 		denied = append(denied, "!"+account.Sudoers())
 	}
 	b.WriteString(strings.Join(denied, ", ") + " ALL=(ALL:ALL) !ALL\n")
+
 	for _, e := range p.Exempt {
 		for _, c := range e.Commands {
 			b.WriteString(e.Account.Sudoers() + " ALL=(" + e.As.Sudoers() + ") NOPASSWD: " + c.Sudoers() + "\n")
@@ -44,7 +45,8 @@ func (p Plan) Sudoers() string {
 	}
 	b.WriteString(IncludeGrantRules)
 
-	// These settings change which password sudo asks for, so they would widen the rules that an account keeps.
+	// These settings change which password sudo asks for. They exclude the accounts that keep their own rules, because
+	// they would widen those rules.
 	callers := ":" + strings.Join(denied, ",")
 	b.WriteString(p.defaults(callers, noGrantSettings) + p.defaults(callers, callerSettings))
 	for _, account := range p.GrantOnly {
@@ -52,6 +54,7 @@ func (p Plan) Sudoers() string {
 			b.WriteString(p.defaults(":"+account.Sudoers(), roleAccountSettings))
 		}
 	}
+
 	for _, scope := range []string{"", "!ALL"} { // settings for commands override settings for all
 		b.WriteString(p.defaults(scope, pamPhaseSettings) + p.defaults(scope, pamServiceSettings))
 	}
@@ -70,39 +73,40 @@ func (p Plan) custodiansRule() string {
 	name := string(policy.BreakglassAccount)
 	recording := recordingSettings
 	if slices.Contains(p.UnknownSudoSettings, "!log_passwords") {
-		recording = recording[1:] // the input would hold the passwords that custodians type
+		recording = recording[1:] // drop log_input, which would record the passwords that custodians type
 	}
 	return name + " ALL=(ALL:ALL) NOPASSWD: ALL\n" + p.defaults(":"+name, recording) +
 		p.defaults(":"+name, custodianSudoSettings)
 }
 
-// The settings of the drop-in, a line each.
+// The drop-in's settings. Each list becomes one Defaults line.
 var (
 	noGrantSettings = []string{"passwd_tries=1", `passprompt="` + noGrantPrompt + `"`,
 		`authfail_message="` + noGrantFailure + `"`, "!runaspw"}
-	// Otherwise sudo -v asks for a password, and PAM is asked about another account than the caller's. sudo-rs knows
-	// these, so they count from the moment of a change. It lacks !runaspw, which would make it skip the line.
+	// Without these, sudo -v asks for a password, and PAM is asked about an account other than the caller's. sudo-rs
+	// knows all three, so they apply as soon as a host switches to it. !runaspw is on another line, because sudo-rs
+	// lacks it and would skip this one.
 	callerSettings = []string{"verifypw=any", "!targetpw", "!rootpw"}
-	// Without a password to ask for, sudo calls PAM also where no rule matches. So the agent can tell somebody in a
-	// role's account from where the role's sudo works.
+	// With authentication off, sudo calls PAM even if no rule matches. That lets the agent tell a user in a role's
+	// account which account the role's sudo rules work from.
 	roleAccountSettings = []string{"!authenticate"}
 	pamPhaseSettings    = []string{"pam_acct_mgmt", "pam_session", "pam_setcred", "!intercept"}
 	pamServiceSettings  = []string{"pam_service=sudo", "pam_login_service=sudo-i", "pam_askpass_service=sudo"}
-	// sudo loses the end of a pipe that it records, if the reader is slow.
+	// Piped stdout and stderr are not recorded, because sudo loses the end of a recorded pipe if the reader is slow.
 	recordingSettings = []string{"log_input", "log_output", "!log_stdout", "!log_stderr", "!log_passwords", "iolog_flush",
 		"!compress_io", "ignore_iolog_errors", "ignore_logfile_errors"}
 	custodianSudoSettings = []string{"iolog_dir=" + RecordingsDir, `iolog_file="%{seq}"`, "iolog_user=root",
 		"!requiretty", "!noexec"}
 )
 
-// SudoSettings returns every setting that the drop-in can have. None is needed of a sudo that does not know it: no
-// other file can then set it otherwise.
+// SudoSettings returns every setting that the drop-in can contain. It is safe to omit a setting that the installed sudo
+// does not know, because no other file can set it either.
 func SudoSettings() []string {
 	return slices.Concat(noGrantSettings, callerSettings, roleAccountSettings, pamPhaseSettings, pamServiceSettings,
 		recordingSettings, custodianSudoSettings)
 }
 
-// defaults returns a line with those of the settings that this host's sudo knows, or nothing.
+// defaults returns a Defaults line with the settings that this host's sudo supports, or "" if it supports none.
 func (p Plan) defaults(scope string, settings []string) string {
 	known := slices.DeleteFunc(slices.Clone(settings), func(s string) bool { return slices.Contains(p.UnknownSudoSettings, s) })
 	if len(known) == 0 {
@@ -111,9 +115,10 @@ func (p Plan) defaults(scope string, settings []string) string {
 	return "Defaults" + scope + " " + strings.Join(known, ", ") + "\n"
 }
 
-// Texts of sudo if no rule matches. sudo then runs PAM's auth phase (see NoPasswordLine) before it refuses. Grants'
-// rules need no password, so on an enforcing host whoever is asked for one has no grant, and no password helps.
-// `sudo -n` does not ask, and a prompt set with -p stays. Both texts are written to /etc, so they must not be reworded.
+// The messages that sudo shows if no rule matches. sudo then runs PAM's auth phase (see NoPasswordLine) before it
+// refuses. Grants' rules need no password, so on an enforcing host a user who is prompted has no grant, and no password
+// helps. `sudo -n` does not prompt, and -p overrides the prompt. Both texts are written to /etc, so they must not be
+// reworded.
 const (
 	noGrantPrompt  = "pim-ssh: no grant lets you do this. To ask for one: pim-ssh sudo COMMAND (no password helps: press Enter) "
 	noGrantFailure = "no grant; to ask for one: pim-ssh sudo COMMAND"
