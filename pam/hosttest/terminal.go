@@ -18,14 +18,14 @@ import (
 type Terminal struct {
 	Cmd    *exec.Cmd
 	Master *os.File
-	Path   string // of the program's end
+	Path   string // the slave device, /dev/pts/N
 
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-// NewTerminal starts a program as the first of its own session on a terminal of its own; out is where its output
-// goes, the terminal when nil.
+// NewTerminal starts a program as a session leader on a new terminal. Its output goes to out, or to the terminal if out
+// is nil.
 func NewTerminal(t *testing.T, out *os.File, program ...string) *Terminal {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -39,12 +39,14 @@ func NewTerminal(t *testing.T, out *os.File, program ...string) *Terminal {
 	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	path := "/dev/pts/" + strconv.Itoa(n)
 	slave, err := os.OpenFile(path, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = slave.Close() }()
+
 	s := &Terminal{Cmd: exec.Command(program[0], program[1:]...), Master: master, Path: path}
 	s.Cmd.Stdin = slave
 	s.Cmd.Stdout = slave
@@ -54,6 +56,7 @@ func NewTerminal(t *testing.T, out *os.File, program ...string) *Terminal {
 		s.Cmd.Stderr = out
 	}
 	s.Cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+
 	if err := s.Cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -24,10 +24,10 @@ type CgroupUnits struct {
 	T         testing.TB
 	Trees     []system.Hierarchy
 	Group     string
-	Sudoers   string // no file of a grant may stand here before its unit does
+	Sudoers   string // the sudoers directory; a grant's file must not appear before its unit
 	Mu        sync.Mutex
 	Windows   map[broker.Stem]expiry.Window
-	OpenError error // what Open says, when set
+	OpenError error // if set, Open returns this error
 	Changed   atomic.Bool
 }
 
@@ -38,12 +38,13 @@ func NewCgroupUnits(t testing.TB) *CgroupUnits {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// make mutate gives tests only version 2, and leaves a version 1 hierarchy read-only.
+	// Under `make mutate`, only cgroup v2 is writable, so skip any read-only v1 hierarchy.
 	isReadOnly := func(h system.Hierarchy) bool { return unix.Access(string(h), unix.W_OK) == unix.EROFS }
 	trees = slices.DeleteFunc(trees, isReadOnly)
 	if len(trees) == 0 {
 		t.Fatal("every cgroup hierarchy is read-only")
 	}
+
 	u := &CgroupUnits{T: t, Trees: trees, Group: fmt.Sprintf("/pim-test-%d-%d", os.Getpid(), time.Now().UnixNano()),
 		Windows: map[broker.Stem]expiry.Window{}}
 	for _, tree := range trees {
@@ -51,6 +52,7 @@ func NewCgroupUnits(t testing.TB) *CgroupUnits {
 			t.Fatal(err)
 		}
 	}
+
 	t.Cleanup(func() {
 		for _, tree := range trees {
 			RemoveTree(t, string(tree)+u.Group)
@@ -59,7 +61,7 @@ func NewCgroupUnits(t testing.TB) *CgroupUnits {
 	return u
 }
 
-// RemoveTree kills what lives in a cgroup and removes it with all below.
+// RemoveTree kills the processes in a cgroup, and removes it and its descendants.
 func RemoveTree(t testing.TB, dir string) {
 	if err := (system.Cgroup{Dirs: []string{dir}}).Kill(context.Background()); err != nil {
 		t.Error(err)
@@ -70,7 +72,7 @@ func RemoveTree(t testing.TB, dir string) {
 			if err == nil && d.IsDir() {
 				below = append(below, path)
 			}
-			return nil // what is gone already is no matter
+			return nil // ignore cgroups that are already gone
 		})
 		for _, path := range slices.Backward(below) { // the deepest first
 			_ = unix.Rmdir(path)
@@ -89,12 +91,14 @@ func (u *CgroupUnits) Open(_ context.Context, w expiry.Window) (system.Cgroup, e
 	if u.OpenError != nil {
 		return system.Cgroup{}, u.OpenError
 	}
+
 	if _, err := os.Stat(filepath.Join(u.Sudoers, w.Stem.SudoersFile())); err == nil && u.Windows[w.Stem].Stem == "" {
 		u.T.Errorf("%s: sudoers stood before the unit", w.Stem)
 	}
 	if w.Remaining <= 0 {
 		u.T.Errorf("%s: opened with %v remaining", w.Stem, w.Remaining)
 	}
+
 	for _, tree := range u.Trees {
 		if err := os.MkdirAll(string(tree)+u.path(w.Stem), 0o755); err != nil {
 			return system.Cgroup{}, err
@@ -118,6 +122,7 @@ func (u *CgroupUnits) Close(ctx context.Context, stem broker.Stem) error {
 	if err != nil {
 		return nil
 	}
+
 	if err := cgroup.Kill(ctx); err != nil {
 		return err
 	}

@@ -1,9 +1,9 @@
-// Package join enrols this machine with a line from pim-ssh host add.
+// Package join enrols this machine with a join code (an invite.Line) from pim-ssh host add.
 //
-// It runs in `pim-hostd join`, and reaches brokers only through the uplink, which never gets the line. It accepts only
-// the policy that the line pins and a token that the line's secret vouches for. It never changes sshd, sudo or PAM.
-// Every step can be repeated. Read join.go first; pool.go is for the line that many machines share, and replace.go
-// for a machine that starts afresh.
+// It runs in `pim-hostd join`, and reaches brokers only through the uplink, which never sees the join code. It accepts
+// only the policy that the code identifies, and only a token that the code's secret authenticates. It never changes
+// sshd, sudo or PAM. Every step can be repeated. Read join.go first. pool.go handles a join code that many machines
+// share, and replace.go enrols a machine again as a new host.
 package join
 
 import (
@@ -24,13 +24,13 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Machine is this machine, and what joining needs of it.
+// Machine holds what joining needs from this machine.
 type Machine struct {
 	Spool    *storage.Spool
 	Uplink   link.Uplink
-	Broker   string // host:port to dial instead of the line's address; may be empty
+	Broker   string // host:port to dial instead of the join code's address; may be empty
 	ID       statement.Hash
-	KeyType  statement.KeyType // of a new identity
+	KeyType  statement.KeyType // the key type for a new identity
 	HostKeys func(context.Context) ([]statement.Key, error)
 	Clock    clock.Clock
 	Random   io.Reader
@@ -39,23 +39,23 @@ type Machine struct {
 	Replacement *Replacement // nil without --replace
 }
 
-// Invitation is a line with what it vouches for.
+// Invitation is a verified join code, with the policy and token that it authenticates.
 type Invitation struct {
 	Line  invite.Line
-	Chain policy.Chain       // ends with the pinned revision, or with a later one if the machine has used the line before
-	Pool  statement.PoolName // for a pool's line
+	Chain policy.Chain       // ends with the code's revision, or a later one if the code was used here before
+	Pool  statement.PoolName // set if the join code is for a pool
 
-	IsRepeated bool // this machine has already enrolled with the line
+	IsRepeated bool // this machine has already enrolled with this join code
 	ChangesKey bool // this machine is a host of the pool, and enrolled with another provisioning key
 
-	letter invite.HostLetter // for a host's line that this machine has not used yet
-	next   *Machine          // for Replace: this machine with a temporary spool
+	letter invite.HostLetter // set for a single host's join code that this machine has not used yet
+	next   *Machine          // for Replace: this machine with a temporary state directory
 }
 
 const newLineHint = "get a new join code from pim-ssh host add"
 
-// Fetch verifies a line, and that this machine may use it. It changes nothing, here or on the brokers. A machine that
-// has already enrolled with the line needs no broker for this, and may use the line after its expiry.
+// Fetch verifies a join code, and that this machine may use it. It changes nothing, here or on the brokers. A machine
+// that has already enrolled with the code needs no broker for this, and may use the code after it has expired.
 func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, error) {
 	if err := line.Check(invite.Host, 0); err != nil {
 		return Invitation{}, err
@@ -63,6 +63,7 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 	if m.Replacement != nil {
 		return m.fetchReplacement(ctx, line, *m.Replacement)
 	}
+
 	held, err := m.Spool.LoadEnrolment()
 	isEnrolled := err == nil
 	switch {
@@ -71,6 +72,7 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 	case !isEnrolled && !errors.Is(err, storage.ErrNotEnrolled) && !m.Spool.MayEnrolAgain():
 		return Invitation{}, err
 	}
+
 	if err := line.Check(invite.Host, m.Clock.Now()); err != nil {
 		return Invitation{}, err
 	}
@@ -81,6 +83,7 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 		return Invitation{}, broker.Refusef(broker.Conflict, storage.EnrolledHint,
 			"this machine is already enrolled as %s, and not with this join code", held.Host.Name)
 	}
+
 	chain, err := m.history(ctx, line)
 	if err != nil {
 		return Invitation{}, err
@@ -118,7 +121,7 @@ func (m *Machine) history(ctx context.Context, line invite.Line) (policy.Chain, 
 	})
 }
 
-// open begins a session with the line's broker, which must prove a key of the policy.
+// open connects to the join code's broker, which must prove that it holds a broker key from the policy.
 func (m *Machine) open(ctx context.Context, line invite.Line, chain policy.Chain) (*link.Client, error) {
 	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: cmp.Or(m.Broker, line.Address)}, nil)
 }
@@ -132,6 +135,7 @@ func (m *Machine) readLetter(ctx context.Context, line invite.Line, chain policy
 		return invite.HostLetter{}, err
 	}
 	defer client.Close()
+
 	sealed, err := client.Mail(ctx, line.Mailbox())
 	if link.IsWrongBroker(err) {
 		return invite.HostLetter{}, broker.Refusef(broker.Denied, "tell an operator; if a broker was replaced, "+newLineHint,
@@ -141,6 +145,7 @@ func (m *Machine) readLetter(ctx context.Context, line invite.Line, chain policy
 	if err != nil {
 		return invite.HostLetter{}, err
 	}
+
 	mail, err := line.Open(sealed)
 	if err != nil {
 		return invite.HostLetter{}, err
@@ -151,11 +156,13 @@ func (m *Machine) readLetter(ctx context.Context, line invite.Line, chain policy
 	return invite.ParseHostLetter(mail.Letter)
 }
 
-// Enrol uses up a host's line, and returns once the brokers have accepted this machine. The caller then starts the agent.
+// Enrol redeems a single host's join code, and returns once the brokers have accepted this machine. The caller then
+// starts the agent.
 func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 	if in.IsRepeated && m.Spool.Has(storage.EnrolledFile) && !m.Spool.Has(storage.UnknownHostFile) {
 		return nil
 	}
+
 	keys, err := m.HostKeys(ctx)
 	if err != nil {
 		return err
@@ -165,6 +172,7 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 		return err
 	}
 	defer client.Close()
+
 	if !in.IsRepeated {
 		if err := m.save(in); err != nil {
 			return err
@@ -174,6 +182,7 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 	if err != nil {
 		return err
 	}
+
 	head, err := tokenfile.NewHead(statement.KindEnrolment, in.Chain, m.Clock.Now(), statement.Day, m.Random)
 	if err != nil {
 		return err
@@ -182,6 +191,7 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 	if err := in.Line.Check(invite.Host, head.Created); err != nil {
 		return err
 	}
+
 	if err := m.claim(ctx, client, in.Line); err != nil {
 		return err
 	}
@@ -192,24 +202,26 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 	if err != nil {
 		return fmt.Errorf("cannot enrol as %s: %w", held.Host.Name, err)
 	}
+
 	m.Spool.Discard(storage.UnknownHostFile)
 	return nil
 }
 
-// claim tells the mailbox that this machine uses the line. The broker then erases the letter, so save must come first.
+// claim tells the broker that this machine has used the join code. The broker then erases the token from the code's
+// mailbox, so save must be called first.
 func (m *Machine) claim(ctx context.Context, client *link.Client, line invite.Line) error {
 	err := client.Reply(ctx, line.Mailbox(), line.SealReply(m.ID[:]))
 	switch broker.KindOf(err) {
 	case broker.Conflict:
 		return errUsed
-	case broker.Missing: // the broker has lost the mailbox since, and the token is enough
+	case broker.Missing: // the broker no longer has the mailbox, but the token is enough to enrol
 		return nil
 	}
 	return err
 }
 
-// save saves the token. Until the brokers accept it, the machine counts as unknown to them, so that another line can
-// replace it.
+// save stores the enrolment token. It marks the machine as unknown to the brokers until they accept the token, so that
+// another join code can still replace it.
 func (m *Machine) save(in Invitation) error {
 	data, err := tokenfile.File{Chain: in.Chain.Export(), Token: in.letter.Token, Secret: in.letter.Key.Seed()}.Encode()
 	if err != nil {

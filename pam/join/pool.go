@@ -15,16 +15,17 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// fetchPool verifies a pool's line. held is zero unless the machine is enrolled. A host of the same pool may take the
-// line, which is how it gets a new provisioning key.
+// fetchPool verifies a pool's join code. held is zero unless the machine is enrolled. A host that is already in the
+// pool may use the code too, which is how it gets a new provisioning key.
 func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.Enrolment) (Invitation, error) {
 	chain, err := m.awaitHistory(ctx, line)
 	if err != nil {
 		return Invitation{}, err
 	}
+
 	name, listed := line.PoolIn(chain.Current())
 	if own, _, err := m.Spool.Policy(); err == nil && own.Place(chain.Ref()) == policy.Known {
-		name, listed = line.PoolIn(own.Current()) // a revoked line must not replace the key that works
+		name, listed = line.PoolIn(own.Current()) // a revoked join code must not replace a working key
 	}
 	switch {
 	case !listed:
@@ -36,7 +37,8 @@ func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.
 	return Invitation{Line: line, Chain: chain, Pool: name, ChangesKey: held.Identity != nil}, nil
 }
 
-// awaitHistory retries until ctx ends, because nobody repeats a command that fails while a machine boots.
+// awaitHistory fetches the policy history. It retries until ctx ends, because nobody is there to repeat a command that
+// fails during boot.
 func (m *Machine) awaitHistory(ctx context.Context, line invite.Line) (policy.Chain, error) {
 	pauses := backoff.Pauses{First: time.Second, Max: 30 * time.Second}
 	for {

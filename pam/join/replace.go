@@ -18,11 +18,11 @@ import (
 
 // Replacement is what Replace needs to know about the machine.
 type Replacement struct {
-	RunDir      string // the agent's
+	RunDir      string // the agent's run directory
 	IsEnforcing bool
 	Confirm     func(next *storage.Spool) error // called before an enforcing host changes
 
-	// For a pool's line, as in pool.Machine.
+	// These are used with a pool's join code, as in pool.Machine.
 	Address   string
 	Hostname  string
 	Addresses func() []netip.Addr
@@ -33,17 +33,20 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 	if err != nil {
 		return Invitation{}, err
 	}
-	old, _ := m.Spool.LoadEnrolment() // either may be missing or damaged
+
+	old, _ := m.Spool.LoadEnrolment() // both enrolments may be missing or damaged
 	earlierRun, _ := temporary.LoadEnrolment()
 	if old.Identity != nil && reflect.DeepEqual(old.Identity, earlierRun.Identity) {
 		return m.resume(old, line)
 	}
-	// The new agent would end these sessions, perhaps with this command, and report them as its own.
+
+	// The new agent would end running sessions, possibly including this command's, and report them as its own.
 	if sessions, _ := os.ReadDir(r.RunDir + "/sessions"); len(sessions) > 0 {
 		return Invitation{}, broker.Refusef(broker.Denied, "log in at the console or through break-glass, end those "+
 			"sessions (if the agent is stopped, also run: rm "+r.RunDir+"/sessions/*), and repeat this command",
 			"--replace would cut off the sessions that are running under grants")
 	}
+
 	next := *m
 	next.Spool = temporary
 	next.Replacement = nil
@@ -62,18 +65,20 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 			"and not a clone, an operator first runs: pim-ssh host remove "+string(old.Host.Name),
 			"this machine has the SSH host keys of %s, so ssh could not tell the two apart", old.Host.Name)
 	}
+
 	in.next = &next
 	return in, err
 }
 
-// Replace follows Fetch and, with a Replacement, enrols this machine as a new host. Nothing in the state directory
-// changes until the brokers have accepted that. It signs nothing with the old identity, which a clone shares with its
-// original. The caller then continues as after an interruption.
+// Replace enrols this machine as a new host if m.Replacement is set. Call it after Fetch. The state directory does not
+// change until the brokers have accepted the new host. Nothing is signed with the old identity, which a clone shares
+// with its original. Afterwards the caller continues as if it were resuming an interrupted join.
 func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 	next := in.next
 	if next == nil {
 		return nil
 	}
+
 	_, err := next.Spool.LoadEnrolment()
 	in.IsRepeated = err == nil
 	if in.Pool != "" {
@@ -87,6 +92,7 @@ func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 	if err != nil {
 		return err
 	}
+
 	in.IsRepeated = true
 	return m.Spool.CopyEnrolmentFrom(next.Spool, m.ID)
 }
@@ -94,12 +100,12 @@ func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 // hasKeyOfOtherHost reports whether two hosts of one deployment would share an SSH host key. If the original is in a
 // pool, users' computers would then ignore it.
 func (m *Machine) hasKeyOfOtherHost(ctx context.Context, old storage.Enrolment, in Invitation) bool {
-	token, _, _ := statement.OpenAs[statement.HostToken](in.letter.Token) // a pool's line has none
+	token, _, _ := statement.OpenAs[statement.HostToken](in.letter.Token) // a pool's join code has no token
 	if old.TokenBody.Deployment != in.Chain.Deployment() || old.Host.Name == token.Name {
 		return false
 	}
 	reported, _ := m.Spool.Read(storage.HostKeysFile) // missing if the agent never enrolled
-	keys, _ := m.HostKeys(ctx)                        // enrolling meets the same error
+	keys, _ := m.HostKeys(ctx)                        // enrolment reports this error later
 	return slices.ContainsFunc(keys, func(key statement.Key) bool { return bytes.Contains(reported, []byte(key)) })
 }
 

@@ -38,7 +38,7 @@ static const struct key_type {
 	{ "ssh-dss", "ssh-dss-cert-v01@openssh.com", 4 },
 };
 
-/* The key in any other certificate is taken to be one string, as that of ML-DSA is. */
+/* For an unknown certificate type, assume that the key is a single string, as it is for ML-DSA. */
 static const struct key_type newer_type = { "", "", 1 };
 
 struct bytes {
@@ -70,7 +70,7 @@ size_t pim_decode_base64(char *text)
 	return size;
 }
 
-/* Takes size bytes off the front. If there are fewer, it takes all and returns none. */
+/* Removes size bytes from the front and returns them. If too few are left, it empties *from and returns no bytes. */
 static struct bytes take(struct bytes *from, size_t size)
 {
 	struct bytes taken = { from->at, size <= from->size ? size : 0 };
@@ -91,7 +91,7 @@ static struct bytes take_string(struct bytes *from)
 	return take(from, size);
 }
 
-/* sshd reads a name up to its first NUL. */
+/* Compares b with name. Like sshd, it reads b only up to its first NUL. */
 static bool is_name(struct bytes b, const char *name)
 {
 	size_t size = strnlen((const char *)b.at, b.size);
@@ -99,7 +99,7 @@ static bool is_name(struct bytes b, const char *name)
 	return size == strlen(name) && memcmp(b.at, name, size) == 0;
 }
 
-/* Reads a public key or a certificate (PROTOCOL.certkeys). Of a certificate, *signer is the key of its CA. */
+/* Reads a public key or a certificate (PROTOCOL.certkeys). For a certificate, *signer is set to its CA's key. */
 static struct key read_key(struct bytes blob, struct bytes *signer)
 {
 	struct bytes name = take_string(&blob);
@@ -115,6 +115,7 @@ static struct key read_key(struct bytes blob, struct bytes *signer)
 		key.type = &newer_type;
 		certificate = true;
 	}
+
 	if (certificate)
 		(void)take_string(&blob); /* nonce */
 	for (size_t i = 0; key.type && i < key.type->fields; i++) {
@@ -122,6 +123,7 @@ static struct key read_key(struct bytes blob, struct bytes *signer)
 		while (key.fields[i].size > 0 && key.fields[i].at[0] == 0) /* sshd takes numbers with leading zeros */
 			(void)take(&key.fields[i], 1);
 	}
+
 	if (certificate && signer) {
 		(void)take(&blob, 8 + 4); /* serial, type */
 		(void)take_string(&blob); /* key id */
@@ -211,6 +213,7 @@ bool pim_refuses_key(pam_handle_t *pamh, const char *state)
 	free(lines);
 	if (!blocked)
 		return false;
+
 	enforcing = !pim_observing(state);
 	pam_syslog(pamh, LOG_WARNING, "%s: the login as %s from %s used a blocked key; try: pim-ssh block --list",
 		   enforcing ? "refused" : "would refuse, but this host is in observe mode", item(pamh, PAM_USER),

@@ -24,11 +24,11 @@
 #define PIM_ENTER "/usr/lib/pim-ssh/enter"
 #endif
 
-enum { PIM_ENTER_SECONDS = 20 }; /* time limit of that program, whose steps have shorter limits */
+enum { PIM_ENTER_SECONDS = 20 }; /* the time limit for PIM_ENTER, whose own steps have shorter limits */
 
 static const char account[] = "breakglass";
 
-/* pam_selinux may have chosen the domain of the shell for the next program. enter has its own. */
+/* Clears the SELinux exec context. pam_selinux may have set it for the user's shell, but enter has its own domain. */
 static void forget_selinux_domain(void)
 {
 	int fd = access("/sys/fs/selinux/enforce", F_OK) == 0 ? open("/proc/self/attr/exec", O_WRONLY | O_CLOEXEC) : -1;
@@ -60,7 +60,7 @@ static void exec_enter(pam_handle_t *pamh, const char *way, const char *about)
 	_exit(127);
 }
 
-/* Runs the program and waits for it. The caller checks the result, not the exit code. */
+/* Runs PIM_ENTER and waits for it. The exit code is ignored, because the caller checks the effect instead. */
 static void run_enter(pam_handle_t *pamh, const char *way, const char *about)
 {
 	pid_t child = fork();
@@ -99,20 +99,22 @@ bool pim_enter_custodian(pam_handle_t *pamh)
 
 	if (!pim_is_custodian(pamh))
 		return false;
+
 	set_loginuid(pamh);
 	run_enter(pamh, account, keys ? keys : "");
 	if (!pim_in_breakglass()) {
 		pam_syslog(pamh, LOG_ALERT,
 			   "refused the login as %s: cannot start its time limit; try: journalctl -t pim-ssh; journalctl -u 'pim-breakglass@*'",
 			   account);
-		_exit(1); /* sshd continues after a failed open_session, but not after this */
+		_exit(1); /* sshd ignores a failed open_session, so exit instead */
 	}
 	return true;
 }
 
 /*
- * Whether a terminal belongs to the machine itself. Terminals of a network login or a program are named pts/N. One
- * without a name of its own may be such a terminal too: login calls it UNKNOWN or tty??, and /dev/tty can be any.
+ * Whether a terminal is one of the machine's own consoles. Network logins and programs use pts/N. A terminal
+ * without a real name could also be one of those, so it is not local: login calls it UNKNOWN or tty??, and
+ * /dev/tty can be any terminal.
  */
 static bool is_local(const char *tty)
 {

@@ -39,7 +39,10 @@ static bool is_unit(const char *s, size_t n)
 	return is_service(s, n) && pim_is_grant(s, n - 8);
 }
 
-/* Returns the rest of a line from its first unit of that kind, with its size in *n; NULL if there is none. */
+/*
+ * Finds the first path component of a line for which is() is true. Returns the rest of the line from there, with
+ * its size in *n, or NULL.
+ */
 static const char *find_unit(const char *line, const char *end, size_t *n, bool (*is)(const char *, size_t))
 {
 	for (const char *at = line; at < end;) {
@@ -87,6 +90,7 @@ bool pim_has_other_processes(const char *session)
 	}
 	if (fd < 0)
 		return false;
+
 	n = read(fd, pids, sizeof pids);
 	close(fd);
 	return n > 0 && memchr(pids, '\n', (size_t)n - 1);

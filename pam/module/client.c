@@ -52,6 +52,7 @@ size_t pim_encode(const struct pim_question *q, uint8_t *buf, size_t size)
 
 	if (count == 0 || size < at)
 		return 0;
+
 	memcpy(buf + PIM_PREFIX, magic, sizeof magic);
 	buf[at - 1] = (uint8_t)q->kind;
 	for (size_t i = 0; i < count; i++) {
@@ -65,6 +66,7 @@ size_t pim_encode(const struct pim_question *q, uint8_t *buf, size_t size)
 		memcpy(buf + at, field, n);
 		at += n;
 	}
+
 	if (at - PIM_PREFIX > PIM_MAX_QUESTION)
 		return 0;
 	put_u32(buf, at - PIM_PREFIX);
@@ -115,6 +117,7 @@ bool pim_decode(const uint8_t *buf, size_t size, struct pim_answer *a)
 	left = size - fixed;
 	if (get_u32(buf) != size - PIM_PREFIX || memcmp(buf + PIM_PREFIX, magic, sizeof magic) != 0)
 		return false;
+
 	if (!take_field(&rest, &left, a->principal, sizeof a->principal) ||
 	    !take_field(&rest, &left, a->session, sizeof a->session) ||
 	    !take_field(&rest, &left, a->run_as, sizeof a->run_as) ||
@@ -123,6 +126,7 @@ bool pim_decode(const uint8_t *buf, size_t size, struct pim_answer *a)
 		memset(a, 0, sizeof *a);
 		return false;
 	}
+
 	a->allow = buf[PIM_PREFIX + sizeof magic] == 1;
 	a->seconds = get_u32(buf + PIM_PREFIX + sizeof magic + 1);
 	return true;
@@ -137,12 +141,14 @@ static size_t printable(const unsigned char *s)
 
 	if (n < 2)
 		return n == 1 && s[0] >= 0x20 && s[0] != 0x7f;
+
 	c = s[0] & (0x7fu >> n);
 	for (size_t i = 1; i < n; i++) {
 		if ((s[i] & 0xc0) != 0x80) /* the NUL at the end stops it here */
 			return 0;
 		c = c << 6 | (s[i] & 0x3f);
 	}
+
 	if (c < least[n] || c > 0x10ffff || (c >= 0xd800 && c < 0xe000))
 		return 0;
 	/* line and paragraph separators, and marks that change the direction of text */
@@ -289,6 +295,7 @@ static int open_agent(const char *path, struct deadline *deadline)
 
 	if (n >= sizeof to.sun_path || !root_owns_directory(path))
 		return -1;
+
 	memcpy(to.sun_path, path, n);
 	fd = new_socket();
 	if (fd < 0)
@@ -398,6 +405,7 @@ bool pim_ask(const char *path, const struct pim_question *q, struct pim_wait wai
 		*connection = (struct pim_connection){ -1, 0, 0 };
 	if (fd < 0)
 		return false;
+
 	got = receive_all(fd, answer, sizeof answer, &deadline);
 	valid = got >= 0 && pim_decode(answer, (size_t)got, a);
 	keep_connection(fd, a, connection);
@@ -413,7 +421,7 @@ void pim_send(const char *path, const struct pim_question *q)
 		close(fd);
 }
 
-/* The process belongs to sshd or sudo, which may have closed the descriptor and reused its number. */
+/* Whether fd is still our socket. We run inside sshd or sudo, which may have closed it and reused its number. */
 static bool is_open(const struct pim_connection *connection)
 {
 	struct stat st;

@@ -17,7 +17,7 @@ enum {
 	PIM_MAX_QUESTION = 16384, /* limit for the length prefix of a question */
 	PIM_MAX_ANSWER = 1024,    /* limit for the length prefix of an answer */
 	PIM_PREFIX = 4,           /* size of the length prefix */
-	PIM_BRIEF_MS = 800,       /* the wait for an answer on which no access depends */
+	PIM_BRIEF_MS = 800,       /* the timeout when access does not depend on the answer */
 	PIM_MAX_NAME = 128        /* length of an account's name */
 };
 
@@ -45,7 +45,7 @@ struct pim_question {
 	const char *fields[6];
 };
 
-/* The strings are NUL-terminated. All zeros deny. */
+/* An answer. The strings are NUL-terminated, and a zeroed struct is a denial. */
 struct pim_answer {
 	bool allow;
 	uint32_t seconds;
@@ -66,7 +66,7 @@ bool pim_decode(const uint8_t *buf, size_t size, struct pim_answer *a);
 /* A connection that stays open after its answer; fd is -1 if there is none. */
 struct pim_connection {
 	int fd;
-	dev_t dev; /* identify the socket */
+	dev_t dev; /* dev and ino identify the socket, in case fd is reused */
 	ino_t ino;
 };
 

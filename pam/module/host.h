@@ -77,7 +77,7 @@ FILE *pim_open_list(const char *path);
 enum pim_opened_by {
 	PIM_BY_ANYTHING,     /* whatever sshd and PAM accept */
 	PIM_BY_LISTED_KEYS,  /* the keys in a file, which may have none */
-	PIM_MADE_FOR_GRANTS, /* nothing, and nothing runs as it outside of a grant */
+	PIM_MADE_FOR_GRANTS, /* only a grant; nothing else may even run as the account */
 };
 
 /* Classifies PAM_USER. With PIM_BY_LISTED_KEYS, keys is the path of the file, or empty. (ownaccounts.c) */
@@ -87,13 +87,16 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 /* Whether dir has an entry for the account name; path is then set to it. (ownaccounts.c) */
 bool pim_has_file(const char *dir, const char *name, char path[PIM_PATH_SIZE]);
 
-/* Whether this login of sshd used one of the keys in that file. Only open_session knows. (ownaccounts.c) */
+/* Whether this sshd login used a key from the file keys. It works only in open_session. (ownaccounts.c) */
 bool pim_used_listed_key(pam_handle_t *pamh, const char *keys);
 
-/* Whether it used a certificate that may name a grant. Only open_session knows. (ownaccounts.c) */
+/* Whether this login used a certificate that may name a grant. It works only in open_session. (ownaccounts.c) */
 bool pim_used_grant_certificate(pam_handle_t *pamh);
 
-/* Whether it used a current or former CA key of the brokers, and no certificate that names a grant. (ownaccounts.c) */
+/*
+ * Whether this login used a current or former CA key of the brokers, without a certificate that names a grant.
+ * (ownaccounts.c)
+ */
 bool pim_used_ca_without_grant(pam_handle_t *pamh);
 
 /* Whether this process is in a break-glass unit of the system manager. (cgroup.c) */
@@ -114,7 +117,7 @@ bool pim_enter_custodian(pam_handle_t *pamh);
 /* Whether root logs in at the machine's own console, and the policy allows it. (breakglass.c) */
 bool pim_is_console_login(const pam_handle_t *pamh, const char *state);
 
-/* Records such a login. (breakglass.c) */
+/* Logs root's console login. (breakglass.c) */
 void pim_record_console_login(pam_handle_t *pamh);
 
 #endif

@@ -15,7 +15,7 @@
 #define NOTED_DIR "/var/lib/pim-ssh/directory-accounts"
 #define FIRST_MADE_UID 60001UL
 #define CA_FILE "/etc/ssh/pim-ssh-ca.pub"
-#define MIN_KEY_SIZE 51 /* of an Ed25519 key; a shorter line is damaged, and could match other keys of its type */
+#define MIN_KEY_SIZE 51 /* the size of an Ed25519 key; a shorter one is damaged, and could match other keys */
 #define KEY_TAIL_SIZE 32
 
 static bool exists(const char *path)
@@ -25,13 +25,13 @@ static bool exists(const char *path)
 	return lstat(path, &st) == 0;
 }
 
-/* Whether a line, as in passwd, is that of the name. */
+/* Whether a line begins with "NAME:", as in passwd. */
 static bool is_of_account(const char *line, const char *name)
 {
 	return strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':';
 }
 
-/* Whether a line of passwd is that of the name, and has the uid and comment of an account that pim-ssh created. */
+/* Whether a passwd line is for this name, and has the uid and comment of an account that pim-ssh created. */
 static bool is_of_made_account(const char *line, const char *name)
 {
 	const char *colon = is_of_account(line, name) ? strchr(line + strlen(name) + 1, ':') : NULL;
@@ -89,12 +89,14 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 		return PIM_MADE_FOR_GRANTS;
 	if (!(exists(MADE_DIR) || exists(KEYS_DIR)))
 		return PIM_BY_ANYTHING;
+
 	pw = pam_modutil_getpwnam(pamh, name);
 	if (!pw)
 		return PIM_BY_ANYTHING;
 	(void)snprintf(keys, PIM_PATH_SIZE, MADE_DIR "/%lu", (unsigned long)pw->pw_uid);
 	if (exists(keys))
 		return PIM_MADE_FOR_GRANTS;
+
 	first = pam_modutil_getpwuid(pamh, pw->pw_uid);
 	if (pim_has_file(KEYS_DIR, pw->pw_name, keys) || pim_has_file(KEYS_DIR, name, keys) ||
 	    (first && pim_has_file(KEYS_DIR, first->pw_name, keys)))
@@ -103,7 +105,10 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 	return is_directory_user(pw->pw_name) ? PIM_BY_LISTED_KEYS : PIM_BY_ANYTHING;
 }
 
-/* Whether the test holds for "TYPE BASE64" of a key that this login used. Without memory it returns unknown. */
+/*
+ * Whether test is true for the "TYPE BASE64" of any key that this login used. If out of memory, it returns the
+ * argument unknown.
+ */
 static bool any_key(pam_handle_t *pamh, bool (*test)(char *key, const char *arg), const char *arg, bool unknown)
 {
 	static const char method[] = "publickey ";
@@ -131,7 +136,10 @@ bool pim_used_listed_key(pam_handle_t *pamh, const char *keys)
 	return any_key(pamh, is_listed, keys, false);
 }
 
-/* It searches all bytes: a parser could miss a principal in a certificate that sshd reads differently. */
+/*
+ * Whether the decoded key contains text anywhere. The key is not parsed, because a parser could miss a principal
+ * in a certificate that sshd reads differently.
+ */
 static bool contains(char *key, const char *text)
 {
 	char *space = strchr(key, ' ');

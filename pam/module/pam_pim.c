@@ -53,7 +53,7 @@ enum service_kind {
 	SERVICE_SSHD,
 	/* commands as another account; PAM_USER is the caller in the account phase */
 	SERVICE_SUDO,
-	/* the same by other programs: refused while the host enforces, except for root */
+	/* like sudo, but through another program: refused while the host enforces, unless root calls it */
 	SERVICE_CALLER,
 	/* polkit's helper, whose real uid says nothing (account), and pkexec as PAM_USER (session only) */
 	SERVICE_POLKIT,
@@ -61,9 +61,12 @@ enum service_kind {
 	SERVICE_RUN0,
 	/* becoming PAM_USER: refused if the account needs a grant, except for root */
 	SERVICE_TARGET,
-	/* the same for changing PAM_USER's line in passwd, which is not a login to a user's own account */
+	/* changing PAM_USER's passwd line: like SERVICE_TARGET, but not treated as a login to an own account */
 	SERVICE_PROFILE,
-	/* started by root or a schedule, guarded by deny files and masks: refused with a group by a grant, and as breakglass */
+	/*
+	 * jobs started by root or a scheduler, which deny files and masked units guard: refused only for
+	 * breakglass, and for an account that has a group from a grant
+	 */
 	SERVICE_BACKGROUND,
 };
 
@@ -236,9 +239,9 @@ static const struct result *stored_result(const pam_handle_t *pamh)
 }
 
 /*
- * Whether the answer in the account phase already allows this session. The agent has then moved the
- * process into its session, the process is still there by the kernel's data, it continues as an
- * account of that answer, and the agent still has the connection open. Otherwise the agent is asked.
+ * Whether the answer from the account phase already allows this session, so that the agent need not be asked
+ * again. The process must still be in the cgroup that the agent moved it to, the target account must be listed in
+ * that answer, and the agent must still have the connection open.
  */
 static bool is_allowed_already(pam_handle_t *pamh)
 {
@@ -253,8 +256,8 @@ static bool is_allowed_already(pam_handle_t *pamh)
 /* ---- recorded sessions ---- */
 
 /*
- * sshd starts pim-record through the account's shell, which first runs files of the account: ~/.bashrc. So that
- * shell gets a home that not even root can make, and pim-record gives the real one back.
+ * sshd starts pim-record through the account's shell, which would first run the account's own files, such as
+ * ~/.bashrc. So HOME is set to a directory that not even root can create, and pim-record restores the real one.
  */
 static bool hide_home(pam_handle_t *pamh)
 {
@@ -266,7 +269,7 @@ static bool hide_home(pam_handle_t *pamh)
 		return false;
 	hidden = pam_putenv(pamh, real) == PAM_SUCCESS && pam_putenv(pamh, "HOME=/proc/pim-ssh-no-home") == PAM_SUCCESS;
 	free(real);
-	/* fish would print eight lines about that home. These are its own notes that it has done so. */
+	/* fish would print eight lines of warnings about that home. These variables tell it that it already has. */
 	(void)pam_putenv(pamh, "_FISH_WARNED_config=1");
 	(void)pam_putenv(pamh, "_FISH_WARNED_data=1");
 	(void)pam_putenv(pamh, "_FISH_WARNED_cache=1");
@@ -295,8 +298,9 @@ static bool needs_grant(pam_handle_t *pamh, const struct settings *s)
 }
 
 /*
- * Whether the agent expects logins to this account by a grant. The module then asks it before looking at the state
- * directory, whose disk may hang. This only changes the order: a file too many or too few changes no verdict.
+ * Whether the agent expects logins to this account under a grant. The module then asks the agent before looking at
+ * the state directory, whose disk may hang. This only changes the order, so a stale or missing file cannot change
+ * the verdict.
  */
 static bool is_expected_login(pam_handle_t *pamh)
 {
@@ -327,7 +331,10 @@ static int decide(pam_handle_t *pamh, const struct settings *s, char kind, bool 
 	return PAM_PERM_DENIED;
 }
 
-/* The caller can forge this. But anybody who may use run0 may use systemd-run, which asks no PAM. */
+/*
+ * Whether root called run0. The caller can forge SUDO_UID, but anybody who may use run0 may also use systemd-run,
+ * which bypasses PAM.
+ */
 static bool is_run0_by_root(pam_handle_t *pamh)
 {
 	const char *uid = pam_getenv(pamh, "SUDO_UID");
@@ -375,8 +382,8 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 }
 
 /*
- * Whether a user's own account is closed to this service or key. The agent has no part in that. sshd is judged in
- * open_session ('O'), where it names the keys, and all others in the account phase ('A').
+ * Whether a user's own account must refuse this service or key. The agent is not involved. sshd is checked in
+ * open_session ('O'), where the login's keys are known, and other services in the account phase ('A').
  */
 static bool refuses_own_account(pam_handle_t *pamh, const struct settings *s, char phase)
 {
@@ -390,11 +397,13 @@ static bool refuses_own_account(pam_handle_t *pamh, const struct settings *s, ch
 	if (is_other_phase || !(enters || kind == SERVICE_BACKGROUND) ||
 	    (kind == SERVICE_SSHD && is_login_by_grant(pamh)) || pim_observing(s->state))
 		return false;
+
 	by = pim_own_account(pamh, keys);
 	if (by == PIM_BY_ANYTHING || (enters && pim_is_grant_only(pamh, s->state, item(pamh, PAM_USER))))
 		return false;
 	if (by == PIM_BY_LISTED_KEYS && (!enters || (kind == SERVICE_SSHD && pim_used_listed_key(pamh, keys))))
 		return false;
+
 	why = by == PIM_BY_LISTED_KEYS ? "this account accepts only ssh logins with a grant or a key in the policy" :
 					 "this account was created by pim-ssh, and accepts only ssh logins with a grant";
 	pam_syslog(pamh, LOG_WARNING, "refused %s: %s", item(pamh, PAM_USER), why);
@@ -446,10 +455,12 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 		return PAM_PERM_DENIED;
 	if (s.inside || s.breakglass)
 		return s.breakglass && pim_is_custodian(pamh) ? PAM_SUCCESS : PAM_IGNORE;
+
 	if (getuid() == 0)
 		remember_root_caller(pamh);
 	if (refuses_own_account(pamh, &s, 'A'))
 		return PAM_PERM_DENIED;
+
 	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD)
 		pim_await_groups(item(pamh, PAM_USER));
 	if (is_expected_login(pamh))
@@ -457,7 +468,10 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 	return must_ask(pamh, &s, 'A') ? decide(pamh, &s, 'A', false, flags) : PAM_SUCCESS;
 }
 
-/* A user's own account keeps its usual tmux, also while a grant's Unix group puts its logins into a unit. */
+/*
+ * Whether this is an ordinary ssh login to a user's own account. Such a login keeps its usual tmux socket, even
+ * while a grant's Unix group puts it into the grant's unit.
+ */
 static bool is_own_login(pam_handle_t *pamh, const struct settings *s)
 {
 	return kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD && !is_login_by_grant(pamh) &&
@@ -475,27 +489,32 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 		return pim_inside(NULL) ? PAM_SUCCESS : PAM_IGNORE;
 	if (s.breakglass)
 		return pim_enter_custodian(pamh) ? PAM_SUCCESS : PAM_IGNORE;
+
 	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD && pim_refuses_key(pamh, s.state))
-		_exit(1); /* as below */
+		_exit(1); /* sshd ignores a failed open_session */
 	if (refuses_our_ca(pamh, &s) || refuses_own_account(pamh, &s, 'O'))
 		_exit(1);
+
 	if (is_allowed_already(pamh)) {
 		pim_set_socket_dir(pamh);
 		return begin_recording(pamh, &stored_result(pamh)->answer) ? PAM_SUCCESS : PAM_PERM_DENIED;
 	}
+
 	if (pim_is_console_login(pamh, s.state))
 		pim_record_console_login(pamh);
 	verdict = must_ask(pamh, &s, 'O') ? decide(pamh, &s, 'O', false, flags) : PAM_SUCCESS;
-	/* sshd continues after a failed open_session, but not after this. */
+	/* sshd ignores a failed open_session, so exit instead. */
 	if (verdict != PAM_SUCCESS && (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD || is_login_by_grant(pamh)))
 		_exit(1);
 	if (verdict != PAM_SUCCESS)
 		return verdict;
+
 	if (!is_own_login(pamh, &s))
 		pim_set_socket_dir(pamh);
 	/*
-	 * For systemctl --user, in a role's account whose user manager root has kept, and in a login by the user's own
-	 * key. Not for own_account: newer versions of tmux would move its shells to the manager, out of the grant.
+	 * systemctl --user needs XDG_RUNTIME_DIR. Set it for a role's account whose user manager root has kept,
+	 * and for a login with the user's own key. Do not set it for own_account grants, because newer versions of
+	 * tmux would move their shells into the user manager, out of the grant's unit.
 	 */
 	if ((is_expected_login(pamh) || is_own_login(pamh, &s)) && pim_inside(NULL))
 		pim_set_runtime_dir(pamh);
@@ -522,10 +541,11 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
 	(void)flags;
 	if ((s.inside || s.breakglass) && !s.invalid)
 		return (s.inside ? pim_inside(NULL) : pim_is_custodian(pamh)) ? PAM_SUCCESS : PAM_IGNORE;
+
 	pim_finish_recorder(pamh);
 	if (s.invalid)
 		return PAM_SUCCESS;
-	if (result) { /* the end of its connection tells the agent */
+	if (result) { /* the agent learns of the end when the stored connection closes */
 		if (pim_has_other_processes(result->answer.session))
 			close_sudo(&s, &q);
 	} else if (must_ask(pamh, &s, 'C')) {

@@ -20,7 +20,10 @@
 #define PIM_SOCKET "/run/pim-ssh/principals.sock"
 #endif
 
-/* The wait for an account that has other ways in: ssh tries the user's own keys only after this certificate. */
+/*
+ * The timeout for an account that needs no grant. It is short because ssh tries the user's own keys only after
+ * this certificate.
+ */
 #define OTHER_ACCOUNT_MS 3000
 
 /* Whether the account needs a grant. This decides how long to wait, and nothing else. */

@@ -36,7 +36,7 @@ enum {
 	STANDARD = 3,     /* descriptors 0 to 2 */
 	CONTROL = 3,      /* the recorder's descriptor of the socket */
 	MAX_SWAPS = 9,    /* the standard ones, and the six files of sudo's I/O log */
-	WHY_SIZE = 512,   /* of the reason why nothing is recorded */
+	WHY_SIZE = 512,   /* the buffer size for the reason why recording failed */
 	START_MS = 10000, /* the recorder gives the agent 5 s */
 };
 
@@ -66,7 +66,10 @@ static void close_from(int first)
 		close(fd);
 }
 
-/* In a container root may lack the right to raise a hard limit. */
+/*
+ * Raises the resource limits that sudo's caller chose. In a container, root may be unable to raise a hard limit,
+ * so it falls back to raising the soft limit.
+ */
 static void lift_limits(void)
 {
 	static const int limits[] = { RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_NOFILE, RLIMIT_NPROC };
@@ -83,7 +86,10 @@ static void lift_limits(void)
 	}
 }
 
-/* The caller of sudo chose the limits, the environment and the terminal, and can signal a process with its uid. */
+/*
+ * Starts the recorder out of reach of sudo's caller, who chose the limits, the environment and the terminal, and
+ * who can signal any process that has their uid.
+ */
 static _Noreturn void exec_recorder(int control, bool required)
 {
 	char name[] = "pim-record", mode[] = "sudo", flag[] = "--required";
@@ -94,7 +100,7 @@ static _Noreturn void exec_recorder(int control, bool required)
 	    dup2(control, CONTROL) < 0 || fcntl(CONTROL, F_SETFD, 0) != 0)
 		_exit(1);
 	close_from(CONTROL + 1);
-	/* The recorder can outlive sudo, and must be no child that sudo waits for. */
+	/* Fork again: the recorder can outlive sudo, so it must not be a child that sudo waits for. */
 	if (fork() == 0)
 		execve(PIM_RECORD, argv, envp);
 	_exit(1);
@@ -134,6 +140,7 @@ static bool swap(struct recorder *r, char why[WHY_SIZE])
 		;
 	if (ready != 1 || (size = recvmsg(r->control, &message, MSG_CMSG_CLOEXEC)) <= 0)
 		return false;
+
 	header = CMSG_FIRSTHDR(&message);
 	if (header && header->cmsg_level == SOL_SOCKET && header->cmsg_type == SCM_RIGHTS) {
 		count = (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);
@@ -144,6 +151,7 @@ static bool swap(struct recorder *r, char why[WHY_SIZE])
 		memcpy(why, numbers, (size_t)size);
 		why[size] = 0;
 	}
+
 	ok = (size_t)size == (1 + count) * sizeof(int) && numbers[0] == (int)count;
 	for (size_t i = 0; i < count; i++) {
 		int fd = ok ? numbers[1 + i] : -1;
@@ -167,7 +175,10 @@ static void restore(struct recorder *r)
 	}
 }
 
-/* It waits without a limit, as the command would for a slow reader. */
+/*
+ * Restores sudo's descriptors and waits for the recorder to flush the output. There is no timeout, just as the
+ * command itself would wait for a slow reader.
+ */
 static void finish(struct recorder *r)
 {
 	char text[PIM_MAX_ANSWER] = "";
@@ -175,19 +186,24 @@ static void finish(struct recorder *r)
 
 	if (r->control < 0 || r->sudo != getpid())
 		return;
+
 	restore(r);
 	(void)send(r->control, "F", 1, MSG_NOSIGNAL);
 	while ((size = recv(r->control, text, sizeof text - 1, 0)) < 0 && errno == EINTR)
 		;
 	close(r->control);
 	r->control = -1;
+
 	r->failed = size != 1 || text[0] != '.';
 	pim_make_printable(text);
 	if (r->failed)
 		(void)dprintf(STDERR_FILENO, "pim-ssh: %s\n", size > 0 ? text : "pim-record was killed; output may be missing");
 }
 
-/* sudo would exit with the status of a command that knows nothing of the failure. */
+/*
+ * Runs in pam_end. If the recorder failed, it exits with 1, because sudo would otherwise return the status of a
+ * command that knows nothing of the failure.
+ */
 static void free_recorder(pam_handle_t *pamh, void *data, int status)
 {
 	struct recorder *r = data;
@@ -210,7 +226,10 @@ static void remove_directory(const char *path)
 	(void)rmdir(path);
 }
 
-/* sudo's caller can pass in files with such names from another mount namespace. */
+/*
+ * Finds the open descriptors of sudo's I/O log. It compares inodes as well as names, because sudo's caller can
+ * pass in files with such names from another mount namespace.
+ */
 static void find_log(struct sudo_log *log)
 {
 	static const char logs[] = "/run/pim-ssh/iolog/";
@@ -265,11 +284,12 @@ bool pim_start_recorder(pam_handle_t *pamh, bool required)
 			close(r->control);
 		free(r);
 	}
+
 	discard_log(&log);
 	pim_make_printable(why);
 	if (required)
 		(void)dprintf(STDERR_FILENO, "pim-ssh: refused: the role requires session recording, and recording cannot start: %s\n", why);
-	else if (isatty(STDERR_FILENO)) /* a program would take the line for output */
+	else if (isatty(STDERR_FILENO)) /* a program would mistake the line for the command's output */
 		(void)dprintf(STDERR_FILENO, "pim-ssh: this sudo run is marked as unrecorded: %s\n", why);
 	return false;
 }

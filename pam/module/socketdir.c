@@ -65,11 +65,13 @@ void pim_set_socket_dir(pam_handle_t *pamh)
 
 	if (!pim_own_grant(stem) || !(pw = pam_modutil_getpwnam(pamh, item(pamh, PAM_USER))))
 		return;
+
 	(void)snprintf(dir, sizeof dir, "/run/pim-ssh/sockets/%s/%lu", stem, (unsigned long)pw->pw_uid);
-	/* The caller of sudo chooses the umask. */
+	/* The chmod is needed because sudo's caller chooses the umask. */
 	if ((mkdir(dir, 0700) != 0 && errno != EEXIST) || chmod(dir, 0700) != 0 ||
 	    chown(dir, pw->pw_uid, pw->pw_gid) != 0)
 		return;
+
 	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
 		(void)snprintf(setting, sizeof setting, "%s=%s", names[i], dir);
 		(void)pam_putenv(pamh, setting);

@@ -14,12 +14,13 @@ func (m *Machine) open(ctx context.Context, chain policy.Chain) (*link.Client, e
 	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: m.Broker}, nil)
 }
 
-// submit signs an enrolment with a token and this machine's identity, and has brokers decide it.
+// submit signs an enrolment with a token and this machine's identity, and sends it to the brokers.
 func (m *Machine) submit(ctx context.Context, e storage.Enrolment, chain policy.Chain) error {
 	keys, err := m.HostKeys(ctx)
 	if err != nil {
 		return err
 	}
+
 	head, err := tokenfile.NewHead(statement.KindEnrolment, chain, m.Clock.Now(), tokenLife, m.Random)
 	if err != nil {
 		return err
@@ -29,6 +30,7 @@ func (m *Machine) submit(ctx context.Context, e storage.Enrolment, chain policy.
 	if err != nil {
 		return err
 	}
+
 	client, err := m.open(ctx, chain)
 	if err != nil {
 		return err

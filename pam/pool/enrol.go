@@ -22,17 +22,17 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Settings is the section pool of host.yaml.
+// Settings is the "pool" section of host.yaml.
 type Settings struct {
 	Name         statement.PoolName
-	Chain        string // a chain file
-	Key          string // a file with a provisioning key, or
-	TokenCommand string // prints the provider's token
-	Address      string // in place of this machine's own in the pool's networks; may be empty
+	Chain        string // the path of the signed policy file
+	Key          string // the path of a provisioning key; an alternative to TokenCommand
+	TokenCommand string // a command that prints the identity provider's token
+	Address      string // overrides the machine's address in the pool's networks; may be empty
 	KeyType      statement.KeyType
 }
 
-// Machine is this machine, and what an enrolment needs of it.
+// Machine holds what an enrolment needs from this machine.
 type Machine struct {
 	Settings
 	Spool     *storage.Spool
@@ -43,7 +43,7 @@ type Machine struct {
 	Hostname  string
 	Addresses func() []netip.Addr
 	HostKeys  func(context.Context) ([]statement.Key, error)
-	// Start is called when the spool has a token that the agent has not seen, before any broker has taken one.
+	// Start is called during the first enrolment, once a new token has been saved and before it is sent to the brokers.
 	Start  func(context.Context) error
 	Clock  clock.Clock
 	Random io.Reader
@@ -56,17 +56,17 @@ const (
 	lastPause  = time.Minute
 )
 
-// renewAfter is the age at which a provider's token is replaced: people can verify a host only while the provider
-// still lists the key that signed its token.
+// renewAfter is the age at which an identity provider's token is replaced. Users can verify a host only while the
+// provider still publishes the key that signed its token.
 const renewAfter = statement.Day / 2
 
-// imageHint is the next step on a copy of an enrolled machine.
+// imageHint tells the user what to do on a clone of an enrolled machine.
 const imageHint = "its image was created from an enrolled machine: see POOLS in pim-hostd(8); to keep this machine, run: " +
 	"pim-hostd join CODE --replace"
 
-// Enrol returns when brokers have taken this machine's enrolment, or refuse it. The first time it waits for brokers,
-// network and provider. Later it does nothing unless the token is due or renew is set, and an error then leaves the host
-// as it is.
+// Enrol returns once the brokers have accepted or refused this machine's enrolment. The first time, it retries until
+// the network, the brokers and the identity provider are available. After that it only renews the token, if that is due
+// or renew is set, and a failure leaves the host unchanged.
 func (m *Machine) Enrol(ctx context.Context, renew bool) error {
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	for {
@@ -102,26 +102,31 @@ func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain 
 	if unreached != nil && held.Identity != nil {
 		return unreached
 	}
-	file, err := m.newToken(ctx, chain, broker.Host{}) // until brokers have compared this clock with theirs, each token is the first
+
+	// Every attempt makes a first token, until the brokers have checked this clock against theirs.
+	file, err := m.newToken(ctx, chain, broker.Host{})
 	if err != nil {
-		return cmp.Or(unreached, err) // a revision that this machine lacks may admit it
+		return cmp.Or(unreached, err) // prefer the connection error, because a newer revision may admit this machine
 	}
 	if held, err = m.saveFirst(held, file); err != nil {
 		return err
 	}
+
 	if err := m.Start(ctx); err != nil {
 		return err
 	}
 	return m.submit(ctx, held, chain)
 }
 
-// load returns this machine's enrolment and its policy; without an enrolment, the policy in the chain file.
+// load returns this machine's enrolment and its policy. If it is not enrolled, the policy comes from the signed policy
+// file.
 func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 	held, err := m.Spool.LoadEnrolment()
 	if errors.Is(err, storage.ErrNotEnrolled) {
 		chain, err := trustroot.FromImage(m.Chain, m.Clock.Now())
 		return storage.Enrolment{}, chain, err
 	}
+
 	switch {
 	case err != nil:
 	case m.Spool.CheckMachine(m.ID) != nil:
@@ -136,6 +141,7 @@ func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 	if err != nil {
 		return storage.Enrolment{}, policy.Chain{}, err
 	}
+
 	chain, _, err := m.Spool.Policy()
 	return held, chain, err
 }
@@ -154,6 +160,7 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	if m.mayBeLostByRestore(token) {
 		return true
 	}
+
 	if pool.By == "" {
 		return false
 	}
@@ -184,12 +191,14 @@ func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enr
 	return m.Spool.LoadEnrolment()
 }
 
-// renew saves a token after brokers have it: until then a host that they drop comes back with the one before.
+// renew gets a new token, and saves it only after the brokers have accepted it. Until then, a host that the brokers
+// drop can enrol again with its previous token.
 func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
 	chain, err := trustroot.ForRenewal(ctx, m.open, chain)
 	if err != nil {
 		return err
 	}
+
 	file, err := m.newToken(ctx, chain, held.Host)
 	if err != nil {
 		return err
@@ -198,6 +207,7 @@ func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain polic
 		return fmt.Errorf("this machine is enrolled as %s, but the cloud's token names it %s; either the pool's settings "+
 			"changed, or %s", held.Host.Name, file.Name, imageHint)
 	}
+
 	held.Token = file.Token
 	held.Secret = ed25519.NewKeyFromSeed(file.Secret)
 	if err := m.submit(ctx, held, chain); err != nil {

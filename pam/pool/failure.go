@@ -28,15 +28,15 @@ type commandError struct{ error }
 
 func (e commandError) Unwrap() error { return e.error }
 
-// noteRenewal saves why a renewal failed; with nil, that the host has the token that it needs.
+// noteRenewal saves why a renewal failed, for doctor. If failed is nil, it clears the saved failure.
 func (m *Machine) noteRenewal(held storage.Enrolment, chain policy.Chain, failed error) {
 	path := filepath.Join(m.RunDir, failureFile)
 	var err error
 	if failed == nil {
 		err = atomicfile.RemoveNoSync(path)
 	} else {
-		data, _ := json.Marshal(m.failureOf(held, chain, failed)) // it has only strings
-		err = os.WriteFile(path, data, 0o600)                     // in place, so that a full /run still gets an empty file
+		data, _ := json.Marshal(m.failureOf(held, chain, failed)) // cannot fail: Failure has only strings
+		err = os.WriteFile(path, data, 0o600)                     // not atomic, so that a full /run still gets an empty file
 	}
 	if err != nil {
 		m.Log.Error("cannot note the result of the renewal for doctor", "error", err)

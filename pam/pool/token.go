@@ -16,16 +16,16 @@ import (
 	"pim-ssh/pam/pool/tokenfile"
 )
 
-// tokenLife is how long brokers take a token that this machine made.
+// tokenLife is how long brokers accept a token that this machine created.
 const tokenLife statement.Seconds = 60 * 60
 
 // tokenFile is a token that this machine has just made.
 type tokenFile struct {
 	tokenfile.File
-	data []byte // as the spool saves it
+	data []byte // the encoded File, as saved in the state directory
 }
 
-// newToken makes a token for the host that this machine is enrolled as, which is zero the first time.
+// newToken creates an enrolment token. host is what this machine is already enrolled as, or zero the first time.
 func (m *Machine) newToken(ctx context.Context, chain policy.Chain, host broker.Host) (tokenFile, error) {
 	pool, listed := chain.Current().Pools[m.Name]
 	if !listed {
@@ -35,6 +35,7 @@ func (m *Machine) newToken(ctx context.Context, chain policy.Chain, host broker.
 	if err != nil {
 		return tokenFile{}, err
 	}
+
 	file, err := m.sign(ctx, pool, host.Name, tokenfile.Request{Chain: chain, Pool: m.Name, Address: address,
 		Admitted: host.Admitted, Now: m.Clock.Now(), Life: tokenLife, Random: m.Random})
 	if err != nil {
@@ -60,6 +61,7 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, enrolled statement
 	case m.Key == "":
 		return tokenfile.File{}, fmt.Errorf("pool %s requires a provisioning key: set key in host.yaml", m.Name)
 	}
+
 	name, err := m.nameIn(pool, enrolled)
 	if err != nil {
 		return tokenfile.File{}, err
@@ -81,6 +83,7 @@ func (m *Machine) nameIn(pool policy.Pool, enrolled statement.HostName) (stateme
 	if enrolled != "" {
 		return enrolled, nil
 	}
+
 	whole := strings.ToLower(m.Hostname)
 	short, _, _ := strings.Cut(whole, ".")
 	_, domain, _ := strings.Cut(string(pool.Names), "*")
@@ -95,7 +98,7 @@ func (m *Machine) nameIn(pool policy.Pool, enrolled statement.HostName) (stateme
 	return name, nil
 }
 
-// addressIn returns where people's ssh is to dial.
+// addressIn returns the address that users' ssh clients should connect to.
 func (m *Machine) addressIn(pool policy.Pool) (string, error) {
 	if m.Address != "" {
 		return m.Address, nil

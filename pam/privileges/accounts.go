@@ -44,7 +44,7 @@ type shadowLine struct {
 	Usable  bool
 	Empty   bool      // anybody can log in
 	Changed int       // days since 1970; 0: unknown
-	Expires time.Time // the account; zero: never
+	Expires time.Time // when the account expires; zero if never
 }
 
 // parseShadow reads the lines of shadow by account.
@@ -55,6 +55,7 @@ func parseShadow(text string) map[string]shadowLine {
 		if len(f) < 3 || f[0] == "" {
 			continue
 		}
+
 		days, _ := strconv.Atoi(f[2]) // 0 if the field is empty
 		var expires time.Time
 		if day, err := strconv.ParseUint(field(f, 7), 10, 31); err == nil {
@@ -108,6 +109,7 @@ func (s *scanner) accounts() {
 			s.omit("%s: %v", file.path, err)
 			continue
 		}
+
 		s.add(file.kind, s.path(file.path))
 		whole := s.states[file.path]
 		info, err := os.Lstat(s.path(file.path))
@@ -115,6 +117,7 @@ func (s *scanner) accounts() {
 			whole.Mark = modeAndOwner(info) // the content is in the states of the lines
 			s.states[file.path] = whole
 		}
+
 		for line := range strings.Lines(string(text)) {
 			fields := splitFields(line)
 			if account, isMade := made.Find(fields[0]); isMade && isAsMade(account, file.path, fields) {
@@ -130,8 +133,8 @@ func markOf(text string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// ServiceLines returns the marks, by subject, of the lines that systemd-sysusers adds for one of our programs. Nobody can
-// log in to such an account.
+// ServiceLines returns the marks of the account-file lines that systemd-sysusers adds for our own programs, keyed by
+// FILE:NAME. Nobody can log in to those accounts.
 func (m Machine) ServiceLines() map[string]string {
 	marks := map[string]string{}
 	for _, file := range []string{"/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow"} {
@@ -148,13 +151,14 @@ func (m Machine) ServiceLines() map[string]string {
 var serviceName = regexp.MustCompile(`^pim-[a-z]+$`)
 
 func isServiceLine(file string, fields []string) bool {
-	id := func(n int) uint64 { // 0, like root's, if it is no number
+	id := func(n int) uint64 { // an invalid id is treated as root's, 0
 		id, err := strconv.ParseUint(field(fields, n), 10, 32)
 		if err != nil {
 			return 0
 		}
 		return id
 	}
+
 	switch {
 	case !serviceName.MatchString(fields[0]):
 		return false
@@ -168,8 +172,9 @@ func isServiceLine(file string, fields []string) bool {
 	return field(fields, 2)+field(fields, 3) == "" // gshadow: no administrators and no members
 }
 
-// isAsMade reports whether a line about an account that was made for grants gives nothing: no shared id, no password and
-// no member. Such lines appear while grants are open, and are not what a holder left behind.
+// isAsMade reports whether a line for an account that pim-ssh created is still harmless: it has no shared id, no
+// password and no group members. Such lines appear while grants are open, and must not be reported as changes left
+// behind.
 func isAsMade(a system.Account, file string, fields []string) bool {
 	id := fmt.Sprint(a.UID)
 	switch {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// Change is one difference between two snapshots. The state of what does not exist is the zero value.
+// Change is one difference between two snapshots. Before or After is zero if the subject did not exist then.
 type Change struct {
 	Subject       string
 	Before, After State
@@ -39,7 +39,8 @@ func Diff(before, after Snapshot) []Change {
 	var changes []Change
 	for _, subject := range subjectsOf(before.States, after.States) {
 		c := Change{subject, before.States[subject], after.States[subject]}
-		onlyTimes := slices.Contains(programDirs, subject) && c.Before.Detail == c.After.Detail // its files say why
+		// A directory's new timestamp is not a change; its files are reported instead.
+		onlyTimes := slices.Contains(programDirs, subject) && c.Before.Detail == c.After.Detail
 		if c.Before.Mark != c.After.Mark && !onlyTimes {
 			changes = append(changes, c)
 		}
@@ -47,17 +48,17 @@ func Diff(before, after Snapshot) []Change {
 	return changes
 }
 
-// Since returns the differences to an earlier snapshot that neither enforce nor the upgrade of a package explains. A
-// package that came or went is one change, if it has watched files.
+// Since returns the changes since an earlier snapshot that neither enforce nor a package upgrade explains. A package
+// that was installed or removed is reported as a single change, if it has watched files.
 func (s Scan) Since(earlier Snapshot) []Change {
 	before := s.withPolicy(s.withOwnWrites(earlier))
 	after := s.Snapshot
 	var changes []Change
-	kinds := map[string][]string{} // by package that came or went
+	kinds := map[string][]string{} // the kinds of watched files in each installed or removed package
 	for _, c := range Diff(before, after) {
 		pkg, byPackage := c.packageThatMade(before, after)
 		switch {
-		case isBelowAny(c.Subject, earlier.Skipped), isBelowAny(c.Subject, after.Skipped): // LeftOut says so
+		case isBelowAny(c.Subject, earlier.Skipped), isBelowAny(c.Subject, after.Skipped): // already reported in LeftOut
 		case byPackage && before.Packages != nil && (before.Packages[pkg].Version == "" || after.Packages[pkg].Version == ""):
 			kinds[pkg] = append(kinds[pkg], string(max(c.Before.Kind, c.After.Kind)))
 		case byPackage, c.isOfWatchedHomes(before, after), c.isOurNewAccount(before, s):
@@ -65,6 +66,7 @@ func (s Scan) Since(earlier Snapshot) []Change {
 			changes = append(changes, c)
 		}
 	}
+
 	for _, pkg := range slices.Sorted(maps.Keys(kinds)) {
 		with := strings.Join(slices.Compact(slices.Sorted(slices.Values(kinds[pkg]))), ", ")
 		state := func(p Package) State {
@@ -75,21 +77,24 @@ func (s Scan) Since(earlier Snapshot) []Change {
 	return changes
 }
 
-// givesRoot are the kinds of which a new file is a change whichever package brings it, because anybody can build a package.
+// givesRoot lists the kinds for which a new file is reported even if a package installed it, because anybody can build
+// a package.
 var givesRoot = []Kind{sudoRules, "keys", setuidFile, capabilityFile, "loader", "device"}
 
-// packageThatMade returns the package whose installation, upgrade or removal explains a change. No package explains
-// sudo rules, nor another mode or owner: dpkg does not record those.
+// packageThatMade returns the package whose installation, upgrade or removal explains a change. A package never
+// explains a change to sudo rules. Nor does it explain a new mode or owner, because dpkg does not track those.
 func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bool) {
 	old := before.Origins[c.Subject]
 	now := after.Origins[c.Subject]
 	if before.Packages == nil {
-		// Nobody knows which packages are new. An agent of 0.2.0, whose snapshots have no homes, did not read them.
+		// The earlier snapshot has no package list, so we cannot tell which packages are new. That is expected only
+		// from a 0.2.0 agent, whose snapshots also have no Homes.
 		if before.Homes != nil || (c.Before.Mark == "" && now.Package != after.Origins[hostProgram].Package) {
 			return "", false
 		}
 		old = now
 	}
+
 	hasOtherVersion := func(pkg string) bool { return before.Packages[pkg].Version != after.Packages[pkg].Version }
 	switch {
 	case c.Before.Kind == sudoRules, c.After.Kind == sudoRules, after.Packages == nil:
@@ -106,7 +111,8 @@ func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bo
 		(hasOtherVersion(now.Package) || before.Packages[now.Package] == after.Packages[now.Package])
 }
 
-// isOfWatchedHomes reports whether a start file only came into view or left it, because a revision changed the roles.
+// isOfWatchedHomes reports whether a shell startup file appeared or disappeared only because a revision changed which
+// home directories are watched.
 func (c Change) isOfWatchedHomes(before, after Snapshot) bool {
 	if c.Before.Mark == "" {
 		return after.Origins[c.Subject].Preexisting && isBelow(c.Subject, after.Homes...) && !isBelow(c.Subject, before.Homes...)
@@ -122,7 +128,7 @@ func (c Change) isOurNewAccount(before Snapshot, after Scan) bool {
 		c.Before.Mark == "" && c.After.Mark == after.ServiceLines[c.Subject]
 }
 
-// hostProgram is a file of our package under every package tool.
+// hostProgram is a file that our package installs on every platform. It is used to find the package's name.
 var hostProgram = configfiles.Debian().Programs.Hostd
 
 func (a Access) isWritableBeyondRoot() bool { return a.UID != 0 || a.isShared() }
@@ -130,7 +136,7 @@ func (a Access) isWritableBeyondRoot() bool { return a.UID != 0 || a.isShared() 
 // isShared reports whether somebody besides the owner and root's group can write a file.
 func (a Access) isShared() bool { return a.Mode&0o002 != 0 || (a.Mode&0o020 != 0 && a.GID != 0) }
 
-// IsPossibleFor reports whether somebody who had only these uids may have made a change. In doubt it is true.
+// IsPossibleFor reports whether somebody with only these uids could have made the change. If in doubt, it returns true.
 func (c Change) IsPossibleFor(uids []uint32) bool {
 	if slices.Contains(uids, 0) {
 		return true
@@ -139,9 +145,9 @@ func (c Change) IsPossibleFor(uids []uint32) bool {
 	case slices.Contains(uids, c.Before.Access.UID), slices.Contains(uids, c.After.Access.UID), c.Before.Access.isShared():
 		return true
 	case c.Before.Mark != "" && c.After.Mark != "" && (c.After.Kind == "password" || c.After.Kind == "account"):
-		return true // by passwd and chsh
+		return true // any user can run passwd and chsh
 	case isBelow(c.Subject, "/var/lib/systemd/linger"):
-		return true // by loginctl
+		return true // any user can run loginctl enable-linger
 	case isBelow(c.Subject, "/etc", "/usr", "/run", "/root", "/bin", "/sbin", "/lib", "/proc"), !strings.HasPrefix(c.Subject, "/"):
 		return false
 	}

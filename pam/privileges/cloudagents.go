@@ -14,7 +14,7 @@ import (
 type CloudAgent struct {
 	Name        string // host.yaml accepts it by this name
 	Service     string
-	Permissions string // the main ones that give root
+	Permissions string // the main cloud permissions that give root
 	units       []string
 }
 

@@ -23,6 +23,7 @@ func (m Machine) Inventory(ctx context.Context) (hostprivileges.Host, error) {
 	doubts, errSources := m.doubtsOnAllRules(ctx, basic)
 	c := &collector{Machine: m, failed: []error{errAccounts, errRules, errSources}, stalls: stalls{limit: m.Limits.Stall}}
 	c.accounts, _ = m.readAccounts() // errAccounts has the error
+
 	host := hostprivileges.Host{Host: strings.ToLower(m.Hostname), Format: hostprivileges.Format, Defaults: read.defaults}
 	for _, a := range accounts {
 		if line, _ := c.accounts.Find(a.Name); !RefusesLogins(line.Shell) {
@@ -31,6 +32,7 @@ func (m Machine) Inventory(ctx context.Context) (hostprivileges.Host, error) {
 		}
 		host.Accounts = append(host.Accounts, a)
 	}
+
 	for _, r := range read.rules {
 		if strings.HasPrefix(r.File, "/run/pim-ssh/") || r.deniesAll || strings.HasPrefix(r.Who, "!") {
 			continue
@@ -46,7 +48,8 @@ func (m Machine) inventoryAccounts() ([]hostprivileges.Account, error) {
 	accounts, errAccounts := m.readAccounts()
 	groups, errGroups := m.readGroups()
 	passwords, errShadow := m.passwords()
-	shells, _ := os.ReadFile(m.path("/etc/shells")) // without it no shell counts as listed
+	shells, _ := os.ReadFile(m.path("/etc/shells")) // if the file is missing, every shell counts as unlisted
+
 	var all []hostprivileges.Account
 	for _, a := range accounts {
 		password, has := passwords[a.Name]
@@ -72,8 +75,9 @@ func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint
 	if !m.isThisMachine() {
 		return a.Groups, a.GIDs
 	}
+
 	local, _ := m.readGroups()
-	ids, _ := (&user.User{Username: a.Name, Gid: fmt.Sprint(a.GIDs[0])}).GroupIds() // none, as for sudo
+	ids, _ := (&user.User{Username: a.Name, Gid: fmt.Sprint(a.GIDs[0])}).GroupIds() // on error there are no extra groups, as for sudo
 	for _, id := range ids {
 		gid, err := strconv.ParseUint(id, 10, 32)
 		if err != nil || slices.ContainsFunc(local, func(g unixGroup) bool { return g.GID == uint32(gid) }) {
@@ -90,7 +94,8 @@ func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint
 // isThisMachine reports whether the running processes and the name service belong to the files that are read.
 func (m Machine) isThisMachine() bool { return m.Root == "/" }
 
-// doubtsOnAllRules returns the reasons for which any rule that was read may not count, as limits and as an error.
+// doubtsOnAllRules returns the reasons why sudo may not apply the rules as we read them, both as limits to add to each
+// rule and as an error.
 func (m Machine) doubtsOnAllRules(ctx context.Context, basic bool) ([]string, error) {
 	if basic {
 		if _, err := system.Run(ctx, nil, m.Platform.Sudo.Visudo, "-c"); err != nil {
@@ -107,7 +112,7 @@ func (m Machine) doubtsOnAllRules(ctx context.Context, basic bool) ([]string, er
 
 // sudoersSources returns where sudo looks for rules, and an error if that is not only in files.
 func (m Machine) sudoersSources() ([]string, error) {
-	text, _ := os.ReadFile(m.path("/etc/nsswitch.conf")) // without it sudo reads files
+	text, _ := os.ReadFile(m.path("/etc/nsswitch.conf")) // if the file is missing, sudo uses only files
 	for line := range strings.Lines(string(text)) {
 		line, _, _ = strings.Cut(line, "#")
 		rest, found := strings.CutPrefix(strings.TrimSpace(line), "sudoers:")

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// judgedKeys returns the lines of an account's authorized_keys, each with what sshd makes of it.
+// judgedKeys returns the keys in an account's authorized_keys, each annotated with why sshd refuses or restricts it.
 func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []string) []hostprivileges.Key {
 	views := c.sshdSettings(ctx, a)
 	var keys []hostprivileges.Key
@@ -31,6 +31,7 @@ func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []s
 			}
 			k.Limits = append(k.Limits, c.limitsOfKey(s, a, k)...)
 		}
+
 		switch {
 		case len(refusals) == len(views):
 			k.Refused = refusals[0]
@@ -46,7 +47,7 @@ func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []s
 	return keys
 }
 
-// refusalOfKey returns the setting by which sshd refuses a line, or "".
+// refusalOfKey returns why sshd refuses a key, or "".
 func (c *collector) refusalOfKey(ctx context.Context, s sshd.Settings, a system.Account, k keyLine) string {
 	forced := slices.ContainsFunc(k.Options, func(o string) bool { return strings.HasPrefix(strings.ToLower(o), "command=") })
 	switch root := s.Get("PermitRootLogin"); {
@@ -74,6 +75,7 @@ func (c *collector) limitsOfKey(s sshd.Settings, a system.Account, k keyLine) []
 			limits = append(limits, keyword+" "+v)
 		}
 	}
+
 	methods := s.Get("AuthenticationMethods")
 	if methods != "any" && methods != "" && !slices.Contains(strings.Fields(methods), "publickey") {
 		limits = append(limits, "AuthenticationMethods "+methods)
@@ -81,7 +83,7 @@ func (c *collector) limitsOfKey(s sshd.Settings, a system.Account, k keyLine) []
 	if options := value(s, "PubkeyAuthOptions"); strings.Contains(options, "verify") && strings.HasPrefix(k.public.Type(), "sk-") {
 		limits = append(limits, "PubkeyAuthOptions "+options)
 	}
-	if s.Get("StrictModes") == "yes" && c.isWritable(k.File, a, 0o020) { // Debian's sshd allows a group of one
+	if s.Get("StrictModes") == "yes" && c.isWritable(k.File, a, 0o020) { // Debian's sshd allows this if the group has only one member
 		limits = append(limits, "StrictModes, as a group can write its file")
 	}
 	return limits
@@ -92,7 +94,8 @@ func acceptsAlgorithm(s sshd.Settings, key ssh.PublicKey) bool {
 	names := []string{key.Type()}
 	if plain, is := key.(ssh.CryptoPublicKey); is {
 		if public, is := plain.CryptoPublicKey().(*rsa.PublicKey); is {
-			if least, _ := strconv.Atoi(s.Get("RequiredRSASize")); public.N.BitLen() < least { // 0 before OpenSSH 9.1
+			// The setting is missing before OpenSSH 9.1, which gives 0.
+			if least, _ := strconv.Atoi(s.Get("RequiredRSASize")); public.N.BitLen() < least {
 				return false
 			}
 			names = append(names, ssh.KeyAlgoRSASHA256, ssh.KeyAlgoRSASHA512)
@@ -101,7 +104,8 @@ func acceptsAlgorithm(s sshd.Settings, key ssh.PublicKey) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(accepted, name) })
 }
 
-// isWritable reports whether a file, or a directory up to the account's home, has a bit of a mode or a foreign owner.
+// isWritable reports whether a file, or any parent directory up to the account's home, has the given permission bit or
+// is owned by somebody other than root and the account.
 func (c *collector) isWritable(file string, a system.Account, bit os.FileMode) bool {
 	for path := file; path != "/"; path = filepath.Dir(path) {
 		info, err := c.stalls.stat(c.path(path))

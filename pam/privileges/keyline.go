@@ -15,7 +15,7 @@ import (
 type keyLine struct {
 	hostprivileges.Key
 	public  ssh.PublicKey
-	changed time.Time // the file
+	changed time.Time // the file's modification time
 }
 
 const keyOption = `(?:"(?:\\"|[^"])*"|[^\s",])+`
@@ -25,7 +25,8 @@ var (
 	anyKeyLine = regexp.MustCompile(`^(?:((?:,|` + keyOption + `)+)\s+)??(\w[\w@.-]*)\s+(AAAA\S{16,})\s*(.*)`)
 )
 
-// parseKeyLine also reads keys that x/crypto refuses, because sshd may accept them.
+// parseKeyLine parses a line of authorized_keys. It also accepts keys that x/crypto refuses, because sshd may accept
+// them.
 func parseKeyLine(line string) (k keyLine, isKey bool) {
 	var err error
 	line = strings.TrimSpace(line)
@@ -43,11 +44,12 @@ func parseKeyLine(line string) (k keyLine, isKey bool) {
 		k.public = unknownKey{name: fields[2], blob: blob}
 		k.Comment = fields[4]
 	}
+
 	k.Key.Key = strings.TrimSpace(string(ssh.MarshalAuthorizedKey(k.public)))
 	return k, true
 }
 
-// unknownKey has a type and a fingerprint, and cannot verify.
+// unknownKey is a key that x/crypto cannot parse. It has a type and a fingerprint, but cannot verify signatures.
 type unknownKey struct {
 	ssh.PublicKey
 	name string

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// sshdView is one sshd as one kind of connection finds it.
+// sshdView pairs an sshd with one kind of connection, because Match blocks can give each kind different settings.
 type sshdView struct {
 	server sshd.Server
 	from   sshd.Connection
@@ -31,6 +31,7 @@ func (c *collector) findSSHDs(ctx context.Context) []sshdView {
 	if _, err := os.Stat(c.path(configfiles.SSHDConfig)); errors.Is(err, fs.ErrNotExist) {
 		return views
 	}
+
 	servers := []sshd.Server{{SSH: c.Platform.SSH, Args: []string{"-f", c.path(configfiles.SSHDConfig)}}}
 	if c.isThisMachine() {
 		found := sshd.Find(ctx, c.Platform)
@@ -40,6 +41,7 @@ func (c *collector) findSSHDs(ctx context.Context) []sshdView {
 			c.failed = append(c.failed, fmt.Errorf("%s lets people in, and its settings were not read", other.Name))
 		}
 	}
+
 	for _, server := range servers {
 		config, err := sshd.ReadConfig(server.ConfigFile())
 		c.failed = append(c.failed, err)
@@ -98,7 +100,8 @@ func filesOf(s sshd.Settings, keyword string, a system.Account) []string {
 	return files
 }
 
-// linesOf returns the lines of a file that may belong to somebody else. A missing one has none.
+// linesOf returns the lines and modification time of a file that another user may control. A missing file is not an
+// error.
 func (c *collector) linesOf(file string) (lines []string, changed time.Time) {
 	text, info, err := c.text(c.path(file))
 	if err == nil {
@@ -133,8 +136,8 @@ func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Accou
 	return keys
 }
 
-// addLogins adds the ways in which sshd opens a privileged account, except by password; by says what makes it
-// privileged.
+// addLogins adds the ways to log in to a privileged account through sshd, other than by password. The argument by says
+// what makes the account privileged.
 func (c *collector) addLogins(ctx context.Context, a system.Account, by string) {
 	views := c.sshdSettings(ctx, a)
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
@@ -149,6 +152,7 @@ func (c *collector) addLogins(ctx context.Context, a system.Account, by string) 
 		}
 		c.addKey(kind, a, k, comment, by)
 	}
+
 	for _, s := range views {
 		if a.UID == 0 && s.Get("PermitRootLogin") == "no" {
 			continue
@@ -171,33 +175,36 @@ func (c *collector) addKey(kind hostprivileges.Kind, a system.Account, k keyLine
 	c.add(i)
 }
 
-// principals says which certificates of a trusted CA open an account. It is "" if none does, or only that of a grant.
+// principals describes which certificates from a trusted CA can log in to an account. It returns "" if none can, or
+// only a grant's.
 func (c *collector) principals(s sshd.Settings, a system.Account) string {
 	command := value(s, "AuthorizedPrincipalsCommand")
 	files := filesOf(s, "AuthorizedPrincipalsFile", a)
 	if command == "" && files == nil {
 		return "signs for the principal " + a.Name
 	}
+
 	var sources []string
 	for _, file := range files {
 		lines, _ := c.linesOf(file)
 		for _, line := range lines {
 			line, _, _ = strings.Cut(line, "#")
 			if words := strings.Fields(line); len(words) > 0 {
-				sources = append(sources, words[len(words)-1]) // options may stand before it
+				sources = append(sources, words[len(words)-1]) // the principal comes last, after any options
 			}
 		}
 	}
 	if command != "" && !strings.HasPrefix(command, c.Platform.PrincipalsProgram()+" ") {
 		sources = append(sources, "those that "+command+" prints")
 	}
+
 	if sources == nil {
 		return ""
 	}
 	return "signs for the principals " + strings.Join(sources, ", ")
 }
 
-// delegations returns the settings by which something that we cannot read decides who logs in.
+// delegations describes the sshd settings that leave the login decision to something that we cannot inspect.
 func (c *collector) delegations(s sshd.Settings) []string {
 	var all []string
 	if command := value(s, "AuthorizedKeysCommand"); command != "" {

@@ -18,12 +18,12 @@ import (
 
 // Origin says where a watched path comes from.
 type Origin struct {
-	Package string `json:"p,omitzero"` // that lists it; for a link that none lists, the target's
-	Matches bool   `json:"m,omitzero"` // its content, or its target's, is the package's
-	Target  string `json:"t,omitzero"` // of a link, after all links
-	// it is a link that no package lists, such as one that enables a unit
+	Package string `json:"p,omitzero"` // the package that lists the path, or an unlisted link's target
+	Matches bool   `json:"m,omitzero"` // the content of the file or link target matches the package
+	Target  string `json:"t,omitzero"` // for a link, its fully resolved target
+	// Unlisted is set for a link that no package lists, such as one that enables a unit.
 	Unlisted bool `json:"u,omitzero"`
-	// it is unchanged since a revision made its home a watched one
+	// Preexisting is set if the file has not changed since a revision caused its home directory to be watched.
 	Preexisting bool `json:"e,omitzero"`
 }
 
@@ -36,6 +36,7 @@ func (m Machine) WithOrigins(ctx context.Context, now, previous Snapshot) (Snaps
 	}
 	now.Packages = db.packages
 	now.Origins = map[string]Origin{}
+
 	newHomes := slices.DeleteFunc(slices.Clone(now.Homes), func(home string) bool {
 		return previous.Homes == nil || slices.Contains(previous.Homes, home)
 	})
@@ -53,7 +54,8 @@ func (m Machine) WithOrigins(ctx context.Context, now, previous Snapshot) (Snaps
 			now.Origins[path] = o
 		}
 	}
-	for path := range previous.Origins { // a file that is missing although its package lists it
+
+	for path := range previous.Origins { // note files that are gone although a package still lists them
 		if _, exists := now.States[path]; !exists && db.files[usrMerged(path)].pkg != "" {
 			now.Origins[path] = Origin{Package: db.files[usrMerged(path)].pkg}
 		}
@@ -61,7 +63,7 @@ func (m Machine) WithOrigins(ctx context.Context, now, previous Snapshot) (Snaps
 	return now, err
 }
 
-// origin finds the package of a path, and which file must have which digest for the path to match it.
+// origin finds the package of a path. It also returns the file to hash, with links resolved, and its expected digest.
 func (m Machine) origin(db packageDB, path string) (o Origin, file, digest string) {
 	listed := db.files[usrMerged(path)]
 	if info, err := os.Lstat(m.path(path)); err != nil || info.Mode()&fs.ModeSymlink == 0 {
@@ -89,6 +91,7 @@ func hasDigest(path, digest string) bool {
 		info, err := os.Lstat(path)
 		return err == nil && info.IsDir()
 	}
+
 	f, _, err := openFile(path)
 	if err != nil {
 		return false

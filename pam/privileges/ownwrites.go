@@ -20,15 +20,16 @@ import (
 type OwnWrite struct {
 	At      time.Time `json:"at"` // when enforce ended
 	Subject string    `json:"subject"`
-	From    string    `json:"from,omitzero"` // a mark; "": it did not exist
+	From    string    `json:"from,omitzero"` // the previous State.Mark; "" if the subject did not exist
 	To      State     `json:"to,omitzero"`
 }
 
-// maxOwnWrites is how many writes are kept. An older one is a difference again.
+// maxOwnWrites is how many writes are kept. Older writes are reported as changes again.
 const maxOwnWrites = 4096
 
-// WatchOwnWrites reads the machine's configuration. The function that it returns reads it again, and adds to a file the
-// differences for which isOurs is true. The caller holds enforce's lock throughout.
+// WatchOwnWrites snapshots the machine's configuration before enforce runs. The returned function takes a second
+// snapshot, and appends the differences for which isOurs is true to file. The caller must hold enforce's lock
+// throughout.
 func (m Machine) WatchOwnWrites(ctx context.Context, file string, isOurs func(subject string, exists bool) bool) func() error {
 	before := m.configuration(ctx)
 	return func() error {
@@ -44,6 +45,7 @@ func (m Machine) WatchOwnWrites(ctx context.Context, file string, isOurs func(su
 		if len(added) == 0 {
 			return nil
 		}
+
 		writes, _ := ReadOwnWrites(file) // a damaged file is replaced
 		writes = append(writes, added...)
 		data, err := json.Marshal(writes[max(0, len(writes)-maxOwnWrites):])
@@ -93,7 +95,8 @@ func (s Scan) withOwnWrites(earlier Snapshot) Snapshot {
 	states := map[string]State{}
 	maps.Copy(states, earlier.States)
 	earlier.States = states
-	began := earlier.At.Add(-DefaultLimits().Time) // it may have read a file that long before its end
+
+	began := earlier.At.Add(-DefaultLimits().Time) // At is when that scan ended, and it may have read a file this much earlier
 	for _, w := range s.OwnWrites {
 		mark := earlier.States[w.Subject].Mark
 		cameTooLate := !w.At.Before(s.Began) && mark == s.Snapshot.States[w.Subject].Mark

@@ -47,7 +47,7 @@ func (m Machine) readPackages(ctx context.Context) (packageDB, error) {
 	return db, err
 }
 
-// addFile adds a file. Of several packages that list a directory the first counts.
+// addFile adds a file. If several packages list the same directory, the first keeps it.
 func (db packageDB) addFile(pkg, path, digest string) {
 	path = usrMerged(path)
 	if digest != "" || db.files[path].pkg == "" {
@@ -79,13 +79,15 @@ func (db packageDB) addRPM(list string) {
 	}
 }
 
-// readDpkg reads the lists that match a pattern, the md5sums beside them, and the file status above them.
+// readDpkg reads dpkg's database: the file lists that match pattern, their .md5sums files, and the status file in the
+// parent directory.
 func (db packageDB) readDpkg(pattern string) error {
 	status, err := os.ReadFile(filepath.Join(filepath.Dir(pattern), "../status"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	installed := parseDpkgStatus(string(status))
+
 	lists, _ := filepath.Glob(pattern) // the pattern is valid
 	for _, list := range lists {
 		paths, err := os.ReadFile(list)
@@ -93,7 +95,7 @@ func (db packageDB) readDpkg(pattern string) error {
 			return err
 		}
 		base := strings.TrimSuffix(list, ".list")
-		sums, _ := os.ReadFile(base + ".md5sums") // without it no file matches
+		sums, _ := os.ReadFile(base + ".md5sums") // without md5sums, none of the package's files can match
 		pkg := strings.ToValidUTF8(filepath.Base(base), "?")
 		db.addDpkg(pkg, installed[pkg], string(paths), string(sums))
 	}
@@ -104,6 +106,7 @@ func (db packageDB) addDpkg(pkg string, status dpkgStatus, paths, sums string) {
 	if status.version != "" {
 		db.addVersion(pkg, status.version, sums+status.conffiles)
 	}
+
 	digests := map[string]string{}
 	for line := range strings.Lines(sums) {
 		digest, path, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
@@ -114,6 +117,7 @@ func (db packageDB) addDpkg(pkg string, status dpkgStatus, paths, sums string) {
 			digests[fields[0]] = fields[1]
 		}
 	}
+
 	for line := range strings.Lines(paths) { // a digest counts only for a file that the package lists
 		path := strings.TrimSuffix(line, "\n")
 		db.addFile(pkg, path, digests[path])
@@ -142,6 +146,7 @@ func parseDpkgStatus(text string) map[string]dpkgStatus {
 				conffiles.WriteString(line + "\n")
 			}
 		}
+
 		if state := fields["Status"]; strings.HasSuffix(state, " config-files") || strings.HasSuffix(state, " not-installed") {
 			continue
 		}

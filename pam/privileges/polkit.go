@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/hostprivileges"
 )
 
-// addPolkitRules adds the administrator's polkit rules that can answer yes. They are programs, so whom they allow what
-// is not known. systemd and other services obey them without asking PAM.
+// addPolkitRules adds the administrator's polkit rules that can answer yes. The rules are programs, so we cannot tell
+// what they allow or for whom. systemd and other services obey them without asking PAM.
 func (c *collector) addPolkitRules() {
 	for _, dir := range []string{"/etc/polkit-1/rules.d/", "/run/polkit-1/rules.d/",
 		"/usr/local/share/polkit-1/rules.d/"} {

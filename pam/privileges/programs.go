@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// foreignFileSystems hold files of other machines, or no real files.
+// foreignFileSystems are the network, FUSE and pseudo file systems, which are not searched for programs.
 var foreignFileSystems = map[int64]bool{
 	unix.NFS_SUPER_MAGIC: true, unix.SMB_SUPER_MAGIC: true, unix.CIFS_SUPER_MAGIC: true, unix.SMB2_SUPER_MAGIC: true,
 	unix.FUSE_SUPER_MAGIC: true, unix.AFS_SUPER_MAGIC: true,
@@ -51,6 +51,7 @@ func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
 		real, err := s.realPath(dir)
 		return err == nil && real == top
 	})
+
 	s.stalls.walk(top, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case s.stop(ctx):
@@ -84,6 +85,7 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 	if mode.IsRegular() && mode.Perm()&0o111 != 0 {
 		capability = capabilityOf(path)
 	}
+
 	switch {
 	case mode.IsRegular() && mode&(fs.ModeSetuid|fs.ModeSetgid) != 0:
 		if s.countSetuid(info) {
@@ -104,8 +106,8 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 	}
 }
 
-// deviceNumber is 0 for what is no device, and for a device 0:0, which nobody can open: systemd makes some below
-// /run/user at each login.
+// deviceNumber returns a file's device number, or 0 if it is not a device. That also covers device 0:0, which nobody
+// can open and which systemd creates below /run/user at each login.
 func deviceNumber(info fs.FileInfo) uint64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && info.Mode()&fs.ModeDevice != 0 {
 		return st.Rdev

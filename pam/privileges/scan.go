@@ -26,20 +26,20 @@ type scanner struct {
 	leftOut []string
 	files   int
 	setuid  map[string]int // setuid files by owner and group
-	stopped bool           // after too many files, or too much time
+	stopped bool           // the scan has reached its file or time limit
 }
 
 func (m Machine) newScanner() *scanner {
 	return &scanner{Machine: m, states: map[string]State{}, setuid: map[string]int{}, stalls: stalls{limit: m.Limits.Stall}}
 }
 
-// path returns where a path of the machine is for this process. machinePath is the inverse.
+// path prefixes a path on the scanned machine with m.Root. machinePath is the inverse.
 func (m Machine) path(path string) string { return filepath.Join(m.Root, path) }
 func (m Machine) machinePath(path string) string {
 	return "/" + strings.TrimPrefix(strings.TrimPrefix(path, filepath.Clean(m.Root)), "/")
 }
 
-// maxLeftOut limits the lines about what could not be read, and those about what did not respond.
+// maxLeftOut limits the lines in Snapshot.LeftOut. It applies separately to unreadable paths and to paths that hang.
 const maxLeftOut = 20
 
 func (s *scanner) omit(format string, args ...any) {
@@ -48,7 +48,7 @@ func (s *scanner) omit(format string, args ...any) {
 	}
 }
 
-// stop reports whether the scan must end here, and notes it once.
+// stop counts one more file, and reports whether the scan has reached its file or time limit.
 func (s *scanner) stop(ctx context.Context) bool {
 	s.files++
 	if !s.stopped && (ctx.Err() != nil || s.files > s.Limits.Files) {
@@ -58,10 +58,11 @@ func (s *scanner) stop(ctx context.Context) bool {
 	return s.stopped
 }
 
-// maxHomeFiles limits the files of one pattern in a home. Nobody can end the scan early by filling their home.
+// maxHomeFiles limits the files scanned per pattern in a home, so that nobody can end the scan early by filling their
+// home.
 const maxHomeFiles = 50
 
-// paths adds every file and link of a path, tree or pattern, at most most.
+// paths adds the files and links in each tree that matches pattern, stopping after most files per tree.
 func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
 	pattern = s.path(pattern)
 	found, _ := guarded(&s.stalls, pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
@@ -111,7 +112,7 @@ func (s *scanner) dropEndedGrants() {
 	}
 }
 
-// add adds one path.
+// add reads the state of one path into the snapshot.
 func (s *scanner) add(kind Kind, path string) {
 	state, err := guarded(&s.stalls, path, func() (State, error) { return s.stateOf(kind, path) })
 	if err != nil && !errors.Is(err, errStalled) {
@@ -122,13 +123,14 @@ func (s *scanner) add(kind Kind, path string) {
 	}
 }
 
-// stateOf reads one path; the state of a missing one is zero. Its mark covers mode and owner, the content of a file, and
-// the target of a link. The error says why it lacks the content.
+// stateOf returns the state of a path, or the zero State if it is missing. The mark covers mode and owner, a file's
+// content, and a link's target. If the content cannot be read, the mark omits it and the error says why.
 func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return State{}, nil
 	}
+
 	mark := sha256.New()
 	fmt.Fprintln(mark, modeAndOwner(info))
 	access := accessOf(info)
@@ -145,6 +147,7 @@ func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 	case info.Mode().IsRegular():
 		unread = m.content(mark, path, info)
 	}
+
 	return State{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail, Access: access}, unread
 }
 
@@ -159,11 +162,11 @@ func (m Machine) content(mark io.Writer, path string, info fs.FileInfo) error {
 		return err
 	}
 	defer f.Close()
-	_, _ = io.Copy(mark, io.LimitReader(f, m.Limits.Bytes)) // a file that ends early has another mark
+	_, _ = io.Copy(mark, io.LimitReader(f, m.Limits.Bytes)) // a failed read just gives a different mark
 	return nil
 }
 
-// openFile is system.OpenRegular with errors that leave out the path, because callers name the file as the machine does.
+// openFile is like system.OpenRegular, but its errors omit the path, because callers report it without m.Root.
 func openFile(path string) (*os.File, fs.FileInfo, error) {
 	f, info, err := system.OpenRegular(path)
 	if inner, is := errors.AsType[*fs.PathError](err); is {
@@ -200,6 +203,7 @@ func (s *scanner) homes(ctx context.Context, accounts []system.Account) []string
 		if !strings.HasPrefix(a.Home, "/") || a.Home == "/" {
 			continue
 		}
+
 		files := keyFiles
 		if a.UID == 0 || slices.Contains(s.GrantOnly, a.Name) {
 			files = append(slices.Clone(keyFiles), startFiles...)
@@ -207,6 +211,7 @@ func (s *scanner) homes(ctx context.Context, accounts []system.Account) []string
 		if a.UID != 0 && slices.Contains(s.GrantOnly, a.Name) {
 			grantOnly = append(grantOnly, filepath.Clean(a.Home))
 		}
+
 		for _, file := range files {
 			if path := filepath.Join(a.Home, file); !seen[path] {
 				seen[path] = true

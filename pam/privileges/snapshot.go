@@ -12,7 +12,7 @@ import (
 type Machine struct {
 	Hostname  string // as sudo knows it
 	Root      string
-	GrantOnly []string // accounts that only a grant opens: their shell start files are watched too
+	GrantOnly []string // accounts that require a grant; their shell startup files are watched too
 	Now       func() time.Time
 	Limits    Limits
 	Platform  configfiles.Platform
@@ -35,7 +35,7 @@ func DefaultLimits() Limits {
 type State struct {
 	Kind   Kind   `json:"k"`
 	Mark   string `json:"m"`           // a hash, which does not reveal the content
-	Detail string `json:"d,omitempty"` // in words
+	Detail string `json:"d,omitempty"` // a human-readable description
 	Access Access `json:"-"`           // stored as part of Detail: see stored.go
 }
 
@@ -48,7 +48,7 @@ type Access struct {
 // Kind says why something is watched.
 type Kind string
 
-// The kinds that are standing privileges too, unless the file belongs to a package.
+// Files of these kinds are also standing privileges, unless they belong to a package.
 const (
 	setuidFile     = Kind(hostprivileges.KindSetuid)
 	capabilityFile = Kind(hostprivileges.KindCapability)
@@ -65,7 +65,7 @@ type Snapshot struct {
 	At      time.Time        `json:"at"`
 	States  map[string]State `json:"entries"`
 	LeftOut []string         `json:"left_out,omitempty"` // what could not be read, or was too much to read
-	Homes   []string         `json:"homes,omitzero"`     // whose start files are watched because only a grant opens the account
+	Homes   []string         `json:"homes,omitzero"`     // the homes of grant-only accounts, whose startup files are watched
 	Skipped []string         `json:"skipped,omitempty"`  // paths that did not respond: nothing is known about what is in them
 
 	// WithOrigins adds these.
@@ -75,7 +75,7 @@ type Snapshot struct {
 
 // Scan is the result of one scan, as `pim-hostd surface` prints it.
 type Scan struct {
-	Enforcing bool                       `json:"enforcing"` // when the scan began
+	Enforcing bool                       `json:"enforcing"` // the host was enforcing when the scan began
 	Snapshot  Snapshot                   `json:"print"`
 	Standing  []hostprivileges.Privilege `json:"standing"`
 	Failed    []string                   `json:"failed,omitempty"`  // errors of StandingPrivileges
@@ -96,6 +96,7 @@ func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
+
 	s.accounts()
 	for _, w := range watched(m.Platform) {
 		for _, path := range w.paths {
@@ -105,6 +106,7 @@ func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 	homes := s.homes(ctx, accounts)
 	s.programs(ctx)
 	s.dropEndedGrants()
+
 	skipped, lines := s.skipped()
 	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: append(lines, s.leftOut...),
 		Homes: homes, Skipped: skipped}, nil

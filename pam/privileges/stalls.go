@@ -20,13 +20,13 @@ import (
 
 var errStalled = errors.New("the file system does not respond")
 
-// stalls is the paths that do not respond. One goroutine uses it.
+// stalls tracks the paths whose file system hangs. It is not safe for concurrent use.
 type stalls struct {
 	limit time.Duration
-	paths []string // as this process sees them
+	paths []string // including the Machine.Root prefix
 }
 
-// within runs a call in a goroutine, which it abandons after a time.
+// within runs call in a goroutine. If limit passes first, it abandons the goroutine and returns errStalled.
 func within[T any](limit time.Duration, call func() (T, error)) (T, error) {
 	type result struct {
 		value T
@@ -35,6 +35,7 @@ func within[T any](limit time.Duration, call func() (T, error)) (T, error) {
 	done := make(chan result, 1)
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
+
 	go func() {
 		value, err := call()
 		done <- result{value, err}
@@ -54,7 +55,7 @@ func guarded[T any](s *stalls, path string, call func() (T, error)) (T, error) {
 		return *new(T), errStalled
 	}
 	limit := s.limit
-	if len(s.paths) > 0 { // one dead server may have many mounts
+	if len(s.paths) > 0 { // wait less after the first hang, because one dead server may have many mounts
 		limit /= 5
 	}
 	value, err := within(limit, call)
@@ -64,8 +65,8 @@ func guarded[T any](s *stalls, path string, call func() (T, error)) (T, error) {
 	return value, err
 }
 
-// topmostStalled returns the first directory on the way to a path that hangs too, or else the path. It asks with statfs,
-// which no cache answers.
+// topmostStalled returns the outermost parent directory of path that also hangs, or else path. It probes with statfs,
+// which is never answered from a cache.
 func (s *stalls) topmostStalled(path string) string {
 	for i, c := range path {
 		if c != '/' || i == 0 {
@@ -96,7 +97,7 @@ func (s *stalls) stat(path string) (fs.FileInfo, error) {
 	return guarded(s, path, func() (fs.FileInfo, error) { return os.Stat(path) })
 }
 
-// walk is filepath.WalkDir, which leaves out what does not respond.
+// walk is like filepath.WalkDir, but skips paths that hang.
 func (s *stalls) walk(top string, visit fs.WalkDirFunc) {
 	info, err := guarded(s, top, func() (fs.FileInfo, error) { return os.Lstat(top) })
 	if err == nil {
@@ -112,12 +113,14 @@ func (s *stalls) walkEntry(path string, d fs.DirEntry, visit fs.WalkDirFunc) err
 	} else if err != nil || !d.IsDir() {
 		return err
 	}
+
 	entries, err := guarded(s, path, func() ([]fs.DirEntry, error) { return os.ReadDir(path) })
 	if err != nil && !errors.Is(err, errStalled) {
 		if err := visit(path, d, err); err != nil {
 			return err
 		}
 	}
+
 	for _, e := range entries {
 		if err := s.walkEntry(filepath.Join(path, e.Name()), e, visit); err != nil {
 			return err

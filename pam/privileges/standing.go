@@ -23,7 +23,7 @@ type Configuration struct {
 	EqualsRoot func(group string) bool // reports whether a Unix group is as good as root
 	Exempt     []string                // service accounts that host.yaml exempts
 	Accept     []string                // names of the findings that host.yaml accepts
-	BreakGlass []string                // accounts that custodians enter by: they are listed as break-glass
+	BreakGlass []string                // the accounts that custodians log in to, which are listed as break-glass
 }
 
 // collector collects the standing privileges.
@@ -32,10 +32,10 @@ type collector struct {
 	Configuration
 	items      []hostprivileges.Privilege
 	accounts   system.Passwd
-	privileged map[string]string // accounts with an effective privilege, and which one
+	privileged map[string]string // maps each privileged account to the source of its privilege
 	failed     []error
 	stalls     stalls
-	sshds      []sshdView // nil: not looked for yet
+	sshds      []sshdView // nil until sshdSettings first looks for servers
 }
 
 // StandingPrivileges lists who and what is privileged without a grant. If something cannot be read, it returns the rest
@@ -45,10 +45,12 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 	for _, path := range p.Skipped {
 		c.stalls.paths = append(c.stalls.paths, m.path(path))
 	}
+
 	var err error
 	if c.accounts, err = m.readAccounts(); err != nil {
 		return nil, err
 	}
+
 	c.addRootAccounts()
 	c.addGroups()
 	c.addSudoRules(ctx)
@@ -56,6 +58,7 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 	c.addCloudAgents()
 	c.addKeysAndPasswords(ctx)
 	c.addUnpackaged(ctx, p)
+
 	slices.SortStableFunc(c.items, func(a, b hostprivileges.Privilege) int { return strings.Compare(a.String(), b.String()) })
 	return slices.CompactFunc(c.items, func(a, b hostprivileges.Privilege) bool { return a.String() == b.String() }),
 		errors.Join(c.failed...)
@@ -86,7 +89,7 @@ func (c *collector) addRootAccounts() {
 	}
 }
 
-// sudoGroups have no privilege but the rules of sudo and polkit for them.
+// sudoGroups are the groups that give privileges only through sudo and polkit rules.
 var sudoGroups = []string{"sudo", "wheel", "admin"}
 
 func (c *collector) addGroups() {
@@ -94,6 +97,7 @@ func (c *collector) addGroups() {
 	if err != nil {
 		c.failed = append(c.failed, err)
 	}
+
 	for _, g := range groups {
 		if !c.EqualsRoot(g.Name) {
 			continue
@@ -104,6 +108,7 @@ func (c *collector) addGroups() {
 				members = append(members, a.Name)
 			}
 		}
+
 		for _, member := range members {
 			a, found := c.accounts.Find(member)
 			if found && a.UID == 0 {
@@ -124,11 +129,13 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	read, err := c.readSudoers(ctx, c.hasBasicSudo(ctx))
 	c.failed = append(c.failed, err)
 	host := hostprivileges.Host{Defaults: read.defaults}
-	host.Accounts, _ = c.inventoryAccounts() // others report the errors
-	for _, account := range read.kept {      // its rules may also come from a directory
+	host.Accounts, _ = c.inventoryAccounts() // other steps of the scan report these errors
+
+	for _, account := range read.kept { // such an account may also have rules in a directory service
 		c.privileged[account] = "sudo"
 		c.add(hostprivileges.Privilege{Kind: hostprivileges.KindExempt, Subject: account, Detail: "keeps its own sudo rules"})
 	}
+
 	var effective []hostprivileges.SudoRule
 	for _, r := range read.rules {
 		a, found := c.accounts.Find(r.Who)
@@ -137,6 +144,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		if commands == "!ALL" || grants || (found && a.UID == 0) || r.Who == "#0" {
 			continue
 		}
+
 		ask := ""
 		others := host.OthersPassword(r.SudoRule)
 		switch {
@@ -147,16 +155,18 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		}
 		i := hostprivileges.SudoPrivilege(r.Who, strings.Join(r.As, ", "), ask+commands, r.File)
 		i.Since = r.since
+
 		for _, a := range host.Accounts {
-			if slices.Contains(read.kept, a.Name) && r.Names(a) != hostprivileges.No { // also by a group
+			if slices.Contains(read.kept, a.Name) && r.Names(a) != hostprivileges.No { // the rule may name the account through a group
 				c.add(hostprivileges.Privilege{Kind: hostprivileges.KindExempt, Subject: a.Name, Detail: i.Detail, Since: i.Since})
 			}
 		}
+
 		switch {
 		case slices.Contains(read.kept, r.Who), c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
 			i.Kind = hostprivileges.KindExempt
 		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
-			// the custodians' rule follows the one that denies everything
+			// The break-glass rule comes after our deny-all rule, so it is not void.
 		case c.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
 			i.Void = true
 		case others == "":
@@ -165,7 +175,8 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		}
 		c.add(i)
 	}
-	for _, r := range effective { // also by ALL, by numbers and by a primary group
+
+	for _, r := range effective { // also mark accounts that match through ALL, a numeric id or their primary group
 		for _, a := range host.Accounts {
 			if c.privileged[a.Name] == "" && r.Names(a) == hostprivileges.Yes {
 				c.privileged[a.Name] = "sudo, as " + r.Who
@@ -181,6 +192,7 @@ func (c *collector) markRuleHolders(who string) {
 		c.privileged[who] = "sudo"
 		return
 	}
+
 	groups, _ := c.readGroups() // addGroups has reported the error
 	for _, g := range groups {
 		if g.Name != name {
@@ -198,6 +210,7 @@ func (c *collector) addKeysAndPasswords(ctx context.Context) {
 	if err != nil {
 		c.failed = append(c.failed, err)
 	}
+
 	for _, a := range c.accounts {
 		by, powerful := c.privileged[a.Name]
 		if !powerful && !slices.Contains(c.GrantOnly, a.Name) {
@@ -206,6 +219,7 @@ func (c *collector) addKeysAndPasswords(ctx context.Context) {
 		if by == "" {
 			by = "roles reach it"
 		}
+
 		if p := passwords[a.Name]; p.Usable {
 			i := hostprivileges.Privilege{Kind: hostprivileges.KindPassword, Subject: a.Name, Detail: p.description() + "; " + by,
 				Void: c.needsGrant(a.Name)}
@@ -253,6 +267,7 @@ func (c *collector) addUnpackaged(ctx context.Context, p Snapshot) {
 	if err != nil {
 		c.failed = append(c.failed, err)
 	}
+
 	for path, e := range p.States {
 		if (e.Kind != setuidFile && e.Kind != capabilityFile) || db.files[usrMerged(path)].pkg != "" {
 			continue
@@ -271,12 +286,14 @@ func (c *collector) lastUsed(a system.Account) time.Time {
 	if info, err := os.Stat(c.path("/run/sudo/ts/" + a.Name)); err == nil {
 		last = info.ModTime()
 	}
+
 	f, err := os.Open(c.path("/var/log/lastlog"))
 	if err != nil {
 		return last
 	}
 	defer f.Close()
-	const size = 292 // of a struct lastlog on 64-bit Linux: seconds, line, host
+
+	const size = 292 // the size of struct lastlog on 64-bit Linux: seconds, line, host
 	var seconds [4]byte
 	if _, err := f.ReadAt(seconds[:], int64(a.UID)*size); err == nil {
 		if at := time.Unix(int64(binary.LittleEndian.Uint32(seconds[:])), 0); at.Unix() > 0 && at.After(last) {

@@ -21,7 +21,7 @@ func (a Access) String() string {
 }
 
 func parseAccess(detail string) (a Access) {
-	n, _ := fmt.Sscanf(detail, "mode %o of %d:%d", &a.Mode, &a.UID, &a.GID) // root's files end after the mode
+	n, _ := fmt.Sscanf(detail, "mode %o of %d:%d", &a.Mode, &a.UID, &a.GID) // for root's files, the text ends after the mode
 	a.IsKnown = n > 0
 	return a
 }

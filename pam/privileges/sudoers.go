@@ -19,18 +19,18 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// sudoRule is a rule for one word of its list of users.
+// sudoRule is a sudoers rule, narrowed to one item of its user list.
 type sudoRule struct {
 	hostprivileges.SudoRule
 	since     time.Time // the file's last change
-	deniesAll bool      // it is our rule that denies everything
+	deniesAll bool      // this is our deny-all rule
 }
 
 // sudoersRead is the rules of a machine, in sudo's order.
 type sudoersRead struct {
 	rules    []sudoRule
 	defaults []hostprivileges.SudoDefaults
-	kept     []string // the accounts that our rule that denies everything leaves out
+	kept     []string // the accounts that are excepted from our deny-all rule
 }
 
 // maxSkipped is how many skipped lines an error names.
@@ -41,11 +41,12 @@ func (m Machine) hasBasicSudo(ctx context.Context) bool {
 	if !m.isThisMachine() {
 		return false
 	}
-	tools, _ := enforce.SudoTools(m.Platform.Sudo).Probe(ctx) // without an answer it counts as classic
+	tools, _ := enforce.SudoTools(m.Platform.Sudo).Probe(ctx) // if the probe fails, assume classic sudo
 	return tools.Basic
 }
 
-// readSudoers returns nothing for a machine without sudoers. A basic sudo ignores some Defaults, so none is sure.
+// readSudoers reads the machine's sudo rules, if it has any. A basic sudo such as sudo-rs ignores some Defaults, so
+// with basic set, all Defaults are marked as Unsure.
 func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, error) {
 	first := configfiles.SudoersFile
 	if _, err := os.Stat(m.path(configfiles.SudoersRSFile)); err == nil && basic {
@@ -55,6 +56,7 @@ func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, erro
 	if errors.Is(err, fs.ErrNotExist) {
 		return sudoersRead{}, nil
 	}
+
 	var read sudoersRead
 	here := m.hostMatcher(ctx, basic)
 	runAs := "root"
@@ -67,6 +69,7 @@ func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, erro
 			}
 		}
 	}
+
 	for i, s := range all.Specs {
 		if s.DeniesAll() {
 			read.kept = text.Strings(s.Exceptions())
@@ -85,7 +88,8 @@ func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, erro
 			}
 		}
 	}
-	// A later sudo may understand a line that we take for a mistake.
+
+	// Report the lines that we could not parse, because a newer sudo may understand them.
 	return read, errors.Join(append(all.Skipped[:min(len(all.Skipped), maxSkipped)], err)...)
 }
 
@@ -102,31 +106,34 @@ func words(items []sudoers.Item) []string {
 	return all
 }
 
-// conditions are the options of a rule, and the members of a command, by which it may not match.
+// conditions are the rule options and command digests that can keep a rule from matching.
 var conditions = []string{"notbefore", "notafter", "sha224", "sha256", "sha384", "sha512"}
 
 func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) hostprivileges.Match) hostprivileges.SudoRule {
 	has := func(name string, value bool) bool {
 		return slices.ContainsFunc(c.Options, func(o sudoers.Item) bool { return o[name] == value })
 	}
+
 	where := here(s.Hosts)
 	r := hostprivileges.SudoRule{As: words(c.Users), Commands: words(c.Commands), Password: !has("authenticate", false),
 		AsDefault: c.Users == nil && c.Groups == nil, Elsewhere: where == hostprivileges.No}
 	if r.As == nil {
 		r.As = []string{""} // only the group changes
 	}
+
 	if has("authenticate", true) {
 		r.Tags = append(r.Tags, "PASSWD")
 	}
 	if has("noexec", false) {
 		r.Tags = append(r.Tags, "EXEC")
 	}
+
 	if where != hostprivileges.Yes {
 		r.Limits = append(r.Limits, "hosts "+sudoers.FormatItems(s.Hosts))
 	}
 	if slices.ContainsFunc(s.Users, func(user sudoers.Item) bool { return user["negated"] != nil }) {
 		r.Users = words(s.Users)
-		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", ")) // for a draft that does not know Users
+		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", ")) // for policy drafts by a version that does not read r.Users
 	}
 	for _, name := range slices.Concat(hostprivileges.Confinements, conditions) {
 		if slices.ContainsFunc(slices.Concat(c.Options, c.Commands), func(item sudoers.Item) bool {
@@ -138,10 +145,10 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) ho
 	return r
 }
 
-// flags are those of hostprivileges.DecidingDefaults that take no value. sudo ignores one that has a value.
+// flags are the boolean settings among hostprivileges.DecidingDefaults. sudo ignores a flag that is given a value.
 var flags = []string{"noexec", "intercept", "rootpw", "runaspw", "targetpw", "authenticate", "runas_check_shell"}
 
-// defaultsOf returns a line of Defaults, and whether it may change who may do what here.
+// defaultsOf converts a Defaults line, and reports whether it can affect anyone's privileges on this host.
 func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) hostprivileges.Match) (hostprivileges.SudoDefaults, bool) {
 	found := hostprivileges.SudoDefaults{Scope: scope, For: words(d.Binding), Set: map[string]string{}}
 	for _, option := range d.Options {
@@ -156,6 +163,7 @@ func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) host
 			}
 		}
 	}
+
 	where := hostprivileges.Yes
 	if scope == "@" {
 		where = here(d.Binding)
@@ -168,9 +176,9 @@ func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) host
 	return found, where != hostprivileges.No && len(found.Set) > 0
 }
 
-// hostMatcher returns a function that says whether a list of hosts has this machine. sudo goes by the machine's name or
-// by what the resolver makes of that, as it was built and set up: so a word is sure only if both agree. Addresses and
-// netgroups are never sure, and for a basic sudo only the exact name is.
+// hostMatcher returns a function that reports whether a sudoers host list includes this machine. Depending on its build
+// and settings, sudo uses either the hostname or the resolver's canonical name, so the result is certain only if both
+// agree. Addresses and netgroups always give Maybe. With a basic sudo, so does any match other than the exact name.
 func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Item) hostprivileges.Match {
 	var names []string
 	matches := func(word string) (answers hostprivileges.Match) {
@@ -189,6 +197,7 @@ func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Ite
 		}
 		return answers
 	}
+
 	return func(list []sudoers.Item) hostprivileges.Match {
 		return hostprivileges.MatchList(words(list), func(word string) hostprivileges.Match {
 			isAddress := slices.ContainsFunc(list, func(item sudoers.Item) bool { return item["networkaddr"] == word })

@@ -14,8 +14,8 @@ import (
 // writtenDirs have nothing but files that enforce writes for the policy.
 var writtenDirs = []string{configfiles.OwnKeysDir, configfiles.EnforcingDir}
 
-// AsWritten says of each file that the policy needs, given with its content, whether the snapshot has it so, and in a
-// mode that enforce gives. It says that of writtenDirs too.
+// AsWritten takes the expected contents of the files that enforce writes, keyed by path. It reports for each whether
+// the snapshot shows that content, with a mode that enforce uses. The result also covers writtenDirs.
 func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	is := func(path, content string, modes ...fs.FileMode) bool {
 		return slices.ContainsFunc(modes, func(mode fs.FileMode) bool {
@@ -32,18 +32,20 @@ func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	return written
 }
 
-// withPolicy returns an earlier snapshot as it would be under the scan's policy: with the files that are as that needs
-// them, and without those that it no longer needs. What enforce did for a revision is then no difference.
+// withPolicy updates an earlier snapshot to the scan's policy, so that applying a revision is not reported as a change.
+// It copies in the files that match the policy, and drops removed files that the policy no longer needs.
 func (s Scan) withPolicy(earlier Snapshot) Snapshot {
 	if len(s.Written) == 0 || earlier.States == nil {
 		return earlier
 	}
+
 	earlier.States = maps.Clone(earlier.States)
 	maps.DeleteFunc(earlier.States, func(path string, _ State) bool {
 		_, isNeeded := s.Written[path]
 		_, exists := s.Snapshot.States[path]
 		return !isNeeded && !exists && (slices.Contains(writtenDirs, path) || slices.Contains(writtenDirs, filepath.Dir(path)))
 	})
+
 	for path, asWritten := range s.Written {
 		if asWritten {
 			earlier.States[path] = s.Snapshot.States[path]

@@ -30,6 +30,7 @@ func WithTokens(t testing.TB, dir string, config api.Config) error {
 	if err != nil {
 		return err
 	}
+
 	var chain policy.Chain
 	machines := make([]storage.Enrolment, len(files))
 	for n, file := range files {
@@ -80,6 +81,7 @@ func Submit(config api.Config, count int, sign func(n int) (statement.Proof, err
 		return err
 	}
 	defer brokers.Close()
+
 	enrolling, ctx := errgroup.WithContext(context.Background())
 	enrolling.SetLimit(8)
 	for n := range count {

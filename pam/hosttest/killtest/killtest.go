@@ -15,12 +15,12 @@ func StopHere() error { return syscall.Kill(os.Getpid(), syscall.SIGSTOP) }
 // maxCalls is far more than one write needs; more calls mean that the test has lost count.
 const maxCalls = 400
 
-// AtEachSystemCall runs this test binary again with env set. It waits for the call of StopHere, then for n more entries
-// to and returns from the kernel, kills the program and calls look. It does so for n = 1, 2, … until a run ends by
-// itself, and returns how many runs were killed.
+// AtEachSystemCall runs this test binary again with env set. After the program calls StopHere, it lets n system call
+// entries and exits pass, kills the program and calls look. It repeats that for n = 1, 2, … until a run finishes on its
+// own, and returns how many runs were killed.
 func AtEachSystemCall(t testing.TB, env string, look func(n int)) int {
 	t.Helper()
-	runtime.LockOSThread() // ptrace works by thread
+	runtime.LockOSThread() // all ptrace calls must come from the same thread
 	defer runtime.UnlockOSThread()
 	for n := 1; n <= maxCalls; n++ {
 		alive := killAt(t, env, n)
@@ -42,6 +42,7 @@ func killAt(t testing.TB, env string, n int) (alive bool) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	pid := cmd.Process.Pid
 	if stop := wait(t, pid); stop != syscall.SIGTRAP { // after exec
 		t.Fatalf("stopped by %v", stop)
@@ -50,6 +51,7 @@ func killAt(t testing.TB, env string, n int) (alive bool) {
 	if err := syscall.PtraceSetOptions(pid, syscall.PTRACE_O_TRACESYSGOOD); err != nil {
 		t.Fatal(err)
 	}
+
 	for left, signal := n, 0; left > 0; {
 		if err := resume(pid, signal); err != nil {
 			t.Fatal(err)
@@ -67,6 +69,7 @@ func killAt(t testing.TB, env string, n int) (alive bool) {
 			signal = int(stop)
 		}
 	}
+
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ func revision(change string, edit func(*simulation, *policy.Document, *request))
 		doc := s.signer.Draft()
 		edit(s, &doc, s.requests[st.request])
 		doc = doc.Sorted()
+
 		keys := s.signer.Stewards(&doc)
 		if keys == nil || len(doc.Roles) == 0 {
 			return false
@@ -29,7 +30,7 @@ func revision(change string, edit func(*simulation, *policy.Document, *request))
 	}}
 }
 
-// adopt makes a revision the one that users know, after a deployment's newest. It reports false if it is invalid.
+// adopt appends revision p to the deployment after, which users then sign under. It returns false if p is invalid.
 func (s *simulation) adopt(after *generate.Deployment, p statement.Proof, what string) bool {
 	if after.Adopt(p) != nil {
 		return false
@@ -44,7 +45,7 @@ func (s *simulation) collect(p statement.Proof, what string) {
 	s.tell("p%d: %s", len(s.brokers.revisions), what)
 }
 
-// editRole makes an edit of the role of the step's request.
+// editRole returns a policy edit that applies edit to the role named in the step's request.
 func editRole(edit func(*simulation, *policy.Role)) func(*simulation, *policy.Document, *request) {
 	return func(s *simulation, doc *policy.Document, r *request) {
 		if r == nil {
@@ -98,12 +99,14 @@ func keyRemoval(whose string, signers func(*request) []generate.Actor) *action {
 		if r == nil {
 			return
 		}
+
 		signer := generate.Pick(s.rand, signers(r)...)
 		user, isListed := doc.People[signer.Person]
 		if !isListed || s.chance(15) {
 			delete(doc.Roles, r.plan.Request.Role)
 			return
 		}
+
 		isSigner := func(key statement.Key) bool { return key == signer.Key.Public }
 		user.Keys = slices.DeleteFunc(user.Keys, isSigner)
 		user.Passkeys = slices.DeleteFunc(user.Passkeys, isSigner)
@@ -202,7 +205,7 @@ var replaceProviderKeys = revision("replace the provider's keys",
 		doc.Issuers["corp"] = corp
 	})
 
-// widen makes a change that is never a mere removal.
+// widen raises a role's longest window, so that the revision cannot count as one that only removes access.
 func (s *simulation) widen(doc *policy.Document) {
 	name := slices.Max(slices.Collect(maps.Keys(doc.Roles)))
 	role := doc.Roles[name]
@@ -233,7 +236,8 @@ var signRival = &action{"stewards: sign a rival of their last revision", func(s 
 		"the stewards sign a rival of their last revision")
 }}
 
-// signHiddenRival leaves users on their branch, so that later revisions follow the one that the host has.
+// signHiddenRival forks the policy but leaves users on the original branch, so that later revisions build on the
+// revision that the host has.
 var signHiddenRival = &action{"stewards: sign a rival that only brokers keep", func(s *simulation, _ step) bool {
 	before := s.signer.At(max(s.signer.Chain.Ref().Revision-1, 1))
 	doc := before.Draft()
@@ -312,7 +316,7 @@ var restoreBrokers = &action{"operator: restores the brokers from a backup", fun
 	by := s.signer.Operator()
 	s.tell("%s restores the brokers from a backup", by.Person)
 	s.brokers.restores = append(s.brokers.restores, s.signRestore(by))
-	// A host also accepts the restore of somebody who has stopped being an operator since.
+	// A host also accepts a restore whose signer is no longer an operator.
 	s.expect.mayRefuseAll = s.expect.mayRefuseAll || len(s.brokers.revisions) > 0
 	return true
 }}

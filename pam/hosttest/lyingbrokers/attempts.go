@@ -18,7 +18,7 @@ import (
 // maxSessions is how many sessions of a history run at once.
 const maxSessions = 4
 
-// requiredOutcomes show that the checks have something to check.
+// requiredOutcomes must occur during a run. Without them, the checks could pass without testing anything.
 var requiredOutcomes = []string{"login: allowed", "login: refused", "sudo: allowed", "sudo: refused",
 	"sudo: allowed from a shared account", "honest delivery: login works", "honest delivery: sudo works",
 	"session: continues under an extension", "host: follows a revision"}
@@ -51,6 +51,7 @@ func (s *simulation) attemptAll(r *request) {
 		change(&l)
 		s.tryLogin(l)
 	}
+
 	for _, account := range []statement.Account{"root", "postgres", "deploy", cmp.Or(r.account, "bob")} {
 		try(func(l *login) { l.account = account })
 	}
@@ -62,6 +63,7 @@ func (s *simulation) attemptAll(r *request) {
 		try(func(l *login) { l.ca = generate.PlainKey("b1 ca").Public })
 		try(func(l *login) { l.extension = generate.Pick(s.rand, "port-forwarding", "agent-forwarding") })
 	}
+
 	for range 2 * len(r.role.Sudo) {
 		s.trySudo(r, false)
 	}
@@ -83,7 +85,8 @@ func (s *simulation) keepSession(started *session, keepsRunning bool) {
 	s.findSessions()
 }
 
-// trySudo plays sudo for the account from which a grant's rules work: it picks any rule of that account, and asks PAM.
+// trySudo simulates sudo for the account that a grant's rules apply to. It picks any rule of that account, and asks
+// PAM.
 func (s *simulation) trySudo(r *request, keepsRunning bool) (isAllowed bool, refusal string) {
 	caller := cmp.Or(r.role.SudoFrom, r.account)
 	var rules []sudoRule
@@ -95,9 +98,11 @@ func (s *simulation) trySudo(r *request, keepsRunning bool) (isAllowed bool, ref
 	if _, err := lookupUID(caller); len(rules) == 0 || err != nil {
 		return false, "sudo has no rule for " + string(caller)
 	}
+
 	run := &session{use: generate.Pick(s.rand, rules...).use}
 	as := statement.Account(run.use.As)
 	run.process = s.env.takeProcess(generate.Pick(s.rand, as, as, ""))
+
 	s.findSessions()
 	logins := slices.DeleteFunc(slices.Clone(s.sessions), func(l *session) bool {
 		return l.use.Sudo || l.use.Account != string(caller)
@@ -116,6 +121,7 @@ func (s *simulation) askForSudo(run *session, keepsRunning bool) (isAllowed bool
 	if run.isLate {
 		ask = s.agent.AskLate
 	}
+
 	uid, _ := lookupUID(statement.Account(caller)) // the agent refuses uid 0
 	reply := ask(&wire.Account{Service: "sudo", User: caller, RUser: caller}, run.peer(uid))
 	if reply.Allow && slices.Contains(strings.Fields(reply.RunAs), run.use.As) {
@@ -123,6 +129,7 @@ func (s *simulation) askForSudo(run *session, keepsRunning bool) (isAllowed bool
 	} else if reply.Allow {
 		reply = ask(&wire.Open{Service: "sudo", User: run.use.As, RUser: caller}, run.peer(uid))
 	}
+
 	if reply.Allow {
 		s.checkSudoStart(run, reply)
 	} else {
@@ -132,13 +139,14 @@ func (s *simulation) askForSudo(run *session, keepsRunning bool) (isAllowed bool
 	return reply.Allow, reply.Text
 }
 
-// tryForeignSudo plays a sudo that has found a rule which is not ours: for any caller, and as any account.
+// tryForeignSudo simulates a sudo that has matched a rule that we did not write, with a random caller and target.
 func (s *simulation) tryForeignSudo(r *request) {
 	caller := generate.Pick(s.rand, cmp.Or(r.role.SudoFrom, r.account), r.account, "walt")
 	uid, err := lookupUID(caller)
 	if err != nil {
 		return
 	}
+
 	run := &session{process: s.env.takeProcess(""),
 		use: model.Use{Sudo: true, Account: string(caller), As: generate.Pick(s.rand, "root", "postgres", "bob")}}
 	if s.chance(25) {
@@ -146,6 +154,7 @@ func (s *simulation) tryForeignSudo(r *request) {
 		defer func(before model.Reason) { s.expect.outage = before }(s.expect.outage)
 		s.expect.outage = otherUID
 	}
+
 	reply := s.agent.Ask(&wire.Open{Service: "sudo", User: run.use.As, RUser: string(caller)}, run.peer(uid))
 	if reply.Allow {
 		s.checkSudoStart(run, reply)
@@ -153,7 +162,7 @@ func (s *simulation) tryForeignSudo(r *request) {
 	s.keepSession(run, false)
 }
 
-// checkSudoStart looks for the grants that allow a run.
+// checkSudoStart checks that the model also allows a sudo run that the host allowed, and notes under which grants.
 func (s *simulation) checkSudoStart(run *session, reply Reply) {
 	if len(reply.Grants) == 0 && slices.Contains(s.exempt, statement.Account(run.use.Account)) {
 		s.count("sudo: allowed by an exemption")
@@ -162,6 +171,7 @@ func (s *simulation) checkSudoStart(run *session, reply Reply) {
 		}
 		return
 	}
+
 	s.count("sudo: allowed")
 	var reasons []string
 	for _, r := range s.all {
@@ -182,6 +192,7 @@ func (s *simulation) checkSudoStart(run *session, reply Reply) {
 			run.grants = append(run.grants, r)
 		}
 	}
+
 	if len(reasons) == len(s.all) {
 		s.fail("the host allows %s, but the model says: %s", describe(run.use), strings.Join(reasons, "; "))
 	}
@@ -196,7 +207,7 @@ func describe(u model.Use) string {
 
 // checkSessions checks that each running session may still run, and that timers end it in time without the agent.
 func (s *simulation) checkSessions() {
-	if s.expect.hasLeftPool() { // it keeps its last labels, and the model has none for it
+	if s.expect.hasLeftPool() { // the host keeps its last labels, but the model no longer has any for it
 		return
 	}
 	for _, running := range s.sessions {
@@ -259,6 +270,7 @@ func (s *simulation) checkAccess() {
 		slices.ContainsFunc(slices.Collect(maps.Values(s.ledger.Chain().Current().Roles)), records) {
 		return
 	}
+
 	for _, r := range s.all {
 		isSuspect := func(key string) bool { return e.mayRefuseKey[key] }
 		if (r.hasWorked && s.chance(50)) || r.mayBeRefused || slices.ContainsFunc(e.signers(r), isSuspect) {
@@ -267,6 +279,7 @@ func (s *simulation) checkAccess() {
 		if g, _ := e.grant(r); g.From == e.now().Wall { // the loop has not run since the window started
 			continue
 		}
+
 		l, _ := s.loginUnder(r)
 		if _, why := e.mayStart(r, model.Use{Account: string(l.account), Key: string(l.key)}); why == model.OK {
 			if isAllowed, refusal := s.tryLogin(l); !isAllowed {
@@ -276,6 +289,7 @@ func (s *simulation) checkAccess() {
 			r.hasWorked = true
 			s.count("honest delivery: login works")
 		}
+
 		if len(r.role.Sudo) == 0 || r.role.SudoFrom != "" || e.mayRefuseSudo[r.plan.Requester.Person] {
 			continue
 		}

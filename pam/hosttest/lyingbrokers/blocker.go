@@ -10,7 +10,7 @@ var addBlocker = revision("add a blocker", func(_ *simulation, doc *policy.Docum
 	generate.AddBlocker(doc)
 })
 
-// blockAsBlocker does not spare stewards, because lying brokers pass on whatever a thief signs.
+// blockAsBlocker may block stewards too, because lying brokers pass on anything that is signed with a stolen key.
 var blockAsBlocker = onRequest("blocker: blocks the key of a signer", func(s *simulation, r *request) bool {
 	signer := generate.Pick(s.rand, r.allSigners()...)
 	if !s.signer.Chain.Current().HoldsKeyOrPasskey(signer.Person, signer.Key.Public) {

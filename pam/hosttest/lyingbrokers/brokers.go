@@ -16,15 +16,15 @@ import (
 	"pim-ssh/pam/agent/ledger"
 )
 
-// brokers is what the brokers have collected beside the requests.
+// brokers is the brokers' state, apart from the requests.
 type brokers struct {
-	revisions []statement.Proof // all that were signed, also those that never took effect
-	blocks    []block           // and unblocks
+	revisions []statement.Proof // every signed revision, including those that never took effect
+	blocks    []block           // blocks and unblocks
 	restores  []statement.Proof
 	rotated   map[statement.IssuerName]bool
 
 	index    uint64
-	isSilent bool // they send no heartbeats
+	isSilent bool // the brokers send no heartbeats
 }
 
 type block struct {
@@ -71,7 +71,7 @@ func (s *simulation) beat(at statement.Time) watch.Frame {
 	return f
 }
 
-// keepContact sends the heartbeats, which agree with the host's clock whatever that shows.
+// keepContact sends a heartbeat when one is due. It carries the host's own time, even if that is wrong.
 func (s *simulation) keepContact() {
 	if s.agent == nil || s.brokers.isSilent {
 		return
@@ -95,6 +95,7 @@ func (s *simulation) sendList(listed []*request) (isComplete bool) {
 
 func (s *simulation) sendListOnce(listed []*request) error {
 	s.stream = s.receiver.NewStream(true, auditLog().Source())
+
 	var frames []watch.Frame
 	revisions := s.signer.Chain.Proofs()
 	for _, p := range revisions[min(len(revisions), len(s.expect.view.Chain())):] {
@@ -113,6 +114,7 @@ func (s *simulation) sendListOnce(listed []*request) error {
 	for _, r := range listed {
 		frames = append(frames, watch.Frame{Dossier: &r.dossier})
 	}
+
 	for _, f := range frames {
 		if err := s.take(f); err != nil {
 			return err
@@ -123,6 +125,7 @@ func (s *simulation) sendListOnce(listed []*request) error {
 		g, isKnown := s.ledger.Lookup(r.stem)
 		return !isKnown || g.Tombstone != nil || (g.Refused == nil && s.wall() >= g.Until) || slices.Contains(listed, r)
 	})
+
 	s.brokers.index++
 	beat := s.beat(s.now())
 	beat.Index = new(s.brokers.index)
@@ -152,6 +155,7 @@ func (s *simulation) fetchProviderKeys(requests ...*request) {
 	for _, r := range requests {
 		issuers = append(issuers, r.issuers()...)
 	}
+
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(issuers))) {
 		issuer := s.expect.policy().Issuers[string(name)]
 		if issuer.KeysURL == "" {
@@ -247,8 +251,8 @@ var resumeHeartbeats = &action{"brokers: resume heartbeats", func(s *simulation,
 	return true
 }}
 
-// mayPack sends half of all revisions as a delta, whether they are honest, forged, old or rivals. The host must decide
-// as it does about the whole one.
+// mayPack encodes half of all revisions as a delta, whether they are honest, forged, old or forks. The host must treat
+// a delta exactly as it treats the full revision.
 func (s *simulation) mayPack(p statement.Proof) statement.Proof {
 	doc, err := policy.Parse(p.Payload)
 	if err != nil || doc.Revision < 2 || p.Hash()[0]%2 == 0 {
@@ -257,7 +261,8 @@ func (s *simulation) mayPack(p statement.Proof) statement.Proof {
 	if next, err := s.ledger.Chain().Until(doc.Revision - 1).Adopt(p); err == nil {
 		return next.Packed(doc.Revision - 1)[0]
 	}
-	var delta cryptobyte.Builder // of one step, which copies nothing
+
+	var delta cryptobyte.Builder // a single step that inserts the whole payload and copies nothing
 	delta.AddUint8(0)
 	delta.AddUint32(uint32(doc.Revision))
 	delta.AddUint24LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(p.Payload) })

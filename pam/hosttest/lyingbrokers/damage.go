@@ -115,7 +115,7 @@ var breakSudo = onRequest("host: has an unsafe sudo for a while", func(s *simula
 	return true
 })
 
-// attemptDespite tries a grant at a moment at which nothing may start.
+// attemptDespite tries to use a grant while the host must refuse everything, for the given reason.
 func (s *simulation) attemptDespite(why model.Reason, r *request) {
 	s.expect.outage = why
 	for range 3 {

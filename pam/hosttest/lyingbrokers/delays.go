@@ -18,8 +18,8 @@ var dropDelay = revision("shorten or remove the delay", func(s *simulation, doc 
 	doc.Stewards.Delay = generate.Pick(s.rand, 0, 30*minute)
 })
 
-// recovery makes an action in which custodians sign instead of the stewards. With back set to 1, they sign a rival of
-// the last revision. The change gets the keys of enough stewards, and returns those that sign too.
+// recovery makes an action in which custodians sign instead of the stewards. If back is 1, their revision competes with
+// the last revision. change receives a quorum of steward keys, and returns those that should sign as well.
 func recovery(what string, back uint64,
 	change func(s *simulation, doc *policy.Document, stewards []generate.Key) []generate.Key) *action {
 	return &action{"custodians: " + what, func(s *simulation, _ step) bool {
@@ -66,7 +66,7 @@ func waitForDelay(howMuch string, part func(delay statement.Seconds) statement.S
 }
 
 var (
-	// Two of these are not enough, unless the host counts one twice.
+	// Waiting this long twice does not complete the delay, unless the host counts some time double.
 	waitPartOfDelay = waitForDelay("40 % of the delay",
 		func(d statement.Seconds) statement.Seconds { return d * 2 / 5 })
 	waitMostOfDelay = waitForDelay("most of the delay", func(d statement.Seconds) statement.Seconds { return d - 30 })

@@ -32,7 +32,8 @@ const (
 	hour                     = 60 * minute
 )
 
-// The roles that every policy has, beside a few for random ways in. Listed users and SSO users can request all of them.
+// The roles that every policy has, besides a few for randomly chosen ways to get access (model.Way). Listed users and
+// SSO users can request all of them.
 const (
 	sharedRole   = "shared"    // logs in to deploy, and has sudo from there; CI jobs can request it too
 	twinRole     = "twin"      // the same without sudo
@@ -44,13 +45,13 @@ const (
 type deployment struct {
 	*generate.Deployment
 	host       generate.Host
-	ways       []statement.RoleName // the roles for ways in
-	files      map[string][]byte    // of the host's state directory
-	identity   statement.Key        // of the host
-	checkpoint string               // of auditLog
+	ways       []statement.RoleName // the roles for the randomly chosen model.Way values
+	files      map[string][]byte    // the contents of the host's state directory
+	identity   statement.Key        // the host's identity key
+	checkpoint string               // the signed checkpoint of auditLog
 }
 
-// hostWays are the ways in that can open a host.
+// hostWays returns the model.Way values that give access to a host.
 func hostWays() []model.Way {
 	return slices.DeleteFunc(slices.Clone(model.AllWays), func(way model.Way) bool { return way == model.WayAdminRole })
 }
@@ -61,10 +62,12 @@ func newDeployment(r *rand.Rand, env *environment) *deployment {
 		return slices.Contains([]model.Way{model.WayListedApproval, model.WaySharedAccount, model.WayExtension,
 			model.WaySudo, model.WaySSORequester}, way)
 	})
-	ways = append(ways, model.WayFallback) // it is granted about half as often as the others
+	ways = append(ways, model.WayFallback) // listed twice, because it is granted about half as often as the others
+
 	for _, i := range r.Perm(len(ways))[:3] {
 		d.ways = append(d.ways, statement.RoleName(ways[i]))
 	}
+
 	d.Deployment = generate.New(r, func(doc *policy.Document) { d.shapePolicy(r, doc) })
 	d.enrol(env)
 	d.checkpoint = string(must(audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: auditLog().Head},
@@ -81,16 +84,19 @@ func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
 	twin := base
 	dbSudo := base
 	rootSudo := base
+
 	twin.Accounts = []statement.Account{"deploy"}
 	twin.Eligible = []policy.Name{"corp:dev", "deploy-job", "engineers"}
 	shared := twin
 	shared.SudoFrom = "deploy"
 	shared.ByLabel = true
 	shared.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart app"}}}
+
 	dbSudo.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}}}
 	dbSudo.Offline = generate.Pick(r, policy.Offline{Mode: policy.OfflineStrict},
 		policy.Offline{Mode: policy.OfflineGrace, Grace: 5 * minute})
 	dbSudo.OwnAccount = policy.OwnAccountOpen
+
 	rootSudo.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{"/usr/bin/id"}},
 		{As: "root", Commands: []policy.Command{"/usr/bin/id"}}}
 	maps.Copy(doc.Roles, map[statement.RoleName]policy.Role{sharedRole: shared, twinRole: twin, dbSudoRole: dbSudo,
@@ -110,7 +116,7 @@ func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
 	}
 }
 
-// includeHost adds the host to the entries that name hosts, and drops those that this makes equal to another.
+// includeHost adds the host to each eligibility entry that names hosts, and drops any duplicates that result.
 func (d *deployment) includeHost(entries []policy.Eligibility) (kept []policy.Eligibility) {
 	for _, e := range entries {
 		if e.Hosts != nil && len(e.Hosts.Names) > 0 && !slices.Contains(e.Hosts.Names, d.host.Name) {
@@ -128,6 +134,7 @@ func (d *deployment) shrinkPolicy(doc *policy.Document) {
 	maps.DeleteFunc(doc.Roles, func(name statement.RoleName, _ policy.Role) bool {
 		return !slices.Contains(d.ways, name)
 	})
+
 	roles := string(must(json.Marshal(doc.Roles)))
 	if !strings.Contains(roles, "partner") {
 		delete(doc.Issuers, "partner")
@@ -145,6 +152,7 @@ func (d *deployment) shrinkPolicy(doc *policy.Document) {
 		corp.Keys = []idtoken.Key{generate.Provider("corp").Public}
 		doc.Issuers["corp"] = corp
 	}
+
 	delete(doc.Pools, "vm")
 	delete(doc.Machines, "web-vm")
 	delete(doc.Issuers, "cloud")
@@ -160,6 +168,7 @@ func (d *deployment) enrol(env *environment) {
 	spool := must(storage.NewSpool(dir, discard, func() time.Time { return d.host.Admitted.Std() }))
 	must(spool.Enrol(token, hosttest.MachineID, statement.Ed25519, crand.Reader))
 	d.identity = must(storage.PublicKey(must(spool.LoadEnrolment()).Identity))
+
 	d.files = map[string][]byte{}
 	check(fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && filepath.Dir(path) != storage.PolicyDir { // the enrolment has revision 1 too

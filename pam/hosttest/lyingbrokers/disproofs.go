@@ -5,8 +5,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// After each of these revisions, a grant proof is no longer valid. They differ in the reason for the refusal, on which
-// it must not depend whether the grant ends for good.
+// disproofs are revisions that each invalidate a grant proof, for a different reason. Whether the grant ends for good
+// must not depend on that reason.
 var disproofs = []*action{
 	removeSigner,
 	requireApproval,

@@ -25,7 +25,7 @@ type environment struct {
 	dir      string
 	cgroup   system.Cgroup
 	getent   string
-	stdin    *os.File // of the processes; they exit when the test closes the other end
+	stdin    *os.File // the processes' stdin; they exit when the test closes the other end
 	machines atomic.Uint64
 
 	mu   sync.Mutex
@@ -38,11 +38,13 @@ func newEnvironment(t testing.TB) *environment {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+
 	units := hosttest.NewCgroupUnits(t)
 	e := &environment{dir: dir, getent: filepath.Join(t.TempDir(), "getent"), idle: map[statement.Account][]*process{},
 		cgroup: system.Cgroup{Dirs: []string{string(units.Trees[0]) + units.Group}}}
 	check(e.cgroup.Child("idle").Make())
 	check(os.WriteFile(e.getent, getentScript(), 0o755))
+
 	stdin, keepOpen, err := os.Pipe()
 	check(err)
 	e.stdin = stdin
@@ -100,6 +102,7 @@ func (e *environment) takeProcess(runAs statement.Account) *process {
 		e.idle[runAs] = idle[1:]
 		return idle[0]
 	}
+
 	args := []string{"sshd", "-s"}
 	if runAs != "" {
 		args = []string{"sudo", "-s", "-u", string(runAs)}

@@ -33,7 +33,8 @@ const (
 // expectation is what the host may do, given what it was shown. model.HostView says what brokers could achieve with
 // everything that was signed. The rest narrows that to the messages, provider keys and times that this host has seen.
 //
-// It asks the ledger whether a message arrived, and which of several valid windows it has, but never what is valid.
+// It consults the ledger only to learn whether a message arrived, and which of several valid windows the host chose. It
+// never asks the ledger what is valid.
 type expectation struct {
 	s     *simulation
 	world *model.World
@@ -49,18 +50,18 @@ type expectation struct {
 	// The host may have good reasons, of which the model knows nothing, to refuse a valid grant.
 	mayRefuseAll  bool
 	mayRefuseKey  map[string]bool
-	mayRefuseSudo map[statement.Person]bool // they may have logged in with a key that is now blocked
+	mayRefuseSudo map[statement.Person]bool // users who may have logged in with a key that is now blocked
 }
 
 // held is what the host knows of one request.
 type held struct {
-	dossier broker.Dossier                 // all that it was shown
-	keys    map[string][]model.ProviderKey // by issuer: those that it may have saved with the grant
+	dossier broker.Dossier                 // every message that the host was shown
+	keys    map[string][]model.ProviderKey // the provider keys that the host may have saved with the grant, by issuer
 
 	isEnded, hasExpired bool
-	mayProlong          bool       // there was a moment at which it could count as an extension
-	latestEnd           model.Time // on this host; once it has expired, it can only become later
-	bootedAt            time.Time  // of its first unit in this boot; see unit
+	mayProlong          bool       // at some moment the request was usable as an extension
+	latestEnd           model.Time // the grant's end on this host; after expiry it can only move later
+	bootedAt            time.Time  // unit.bootedAt of the grant's first unit in this boot
 
 	proof *proof // nil: not computed yet
 }
@@ -107,6 +108,7 @@ func (e *expectation) allowForSpareApprovals(r *request) {
 	if e.s.ledger == nil {
 		return
 	}
+
 	host, isKnown := e.s.ledger.Lookup(r.stem)
 	isHosts := func(g model.Grant) bool {
 		return g.From == model.Time(host.From) && g.Until == model.Time(host.Certified)
@@ -114,6 +116,7 @@ func (e *expectation) allowForSpareApprovals(r *request) {
 	if !isKnown || host.Refused != nil || isHosts(r.held.proof.Grant) {
 		return
 	}
+
 	for _, keys := range subsets(e.published(r)) {
 		if g, why := e.view.Chain().Prove(e.s.signer.GrantProof(r.held.dossier), keys); why == model.OK && isHosts(g) {
 			r.held.proof.Grant = g
@@ -121,7 +124,7 @@ func (e *expectation) allowForSpareApprovals(r *request) {
 	}
 }
 
-// subsets returns every selection from a few keys.
+// subsets returns every subset of the keys, of which there must be only a few.
 func subsets(all model.Published) []model.Published {
 	found := []model.Published{{}}
 	for url, keys := range all {
@@ -162,6 +165,7 @@ func (e *expectation) mayStart(r *request, u model.Use) (model.Grant, model.Reas
 	if why != model.OK {
 		return g, why
 	}
+
 	until, why := g.On(e.host, e.now().Wall)
 	why = cmp.Or(why, g.Allows(u))
 	switch {
@@ -178,6 +182,7 @@ func (e *expectation) mayStart(r *request, u model.Use) (model.Grant, model.Reas
 	case u.Account == systemAccount || u.Account == aliasAccount:
 		return g, systemsAccount
 	}
+
 	if e.times.isContactUncertain {
 		e.view.Contact(e.now())
 	}
@@ -222,6 +227,7 @@ func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
 	if r.held.isEnded || e.stopped() == model.HostRemoved {
 		return 0
 	}
+
 	if g, why := e.grant(r); why == model.OK && g.Allows(continued(u, g)) == model.OK && !r.held.hasExpired {
 		e.world.Published = e.published(r)
 		until = min(e.end(r), e.view.MayLast(g.ID, continued(u, g)))
@@ -229,6 +235,7 @@ func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
 	if until == 0 && !r.held.hasExpired {
 		return 0
 	}
+
 	for _, next := range e.s.all {
 		if next.extends == r && next.held.mayProlong && next.plan.Request.Role == r.plan.Request.Role &&
 			e.isSameHolder(r, next) {
@@ -240,8 +247,8 @@ func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
 	return until
 }
 
-// continued is a use that is already running. Its key no longer matters, and nor does a new name of its holder's
-// account.
+// continued adapts u for checking a session that is already running under g. Its key no longer matters, and neither
+// does a renaming of the holder's account.
 func continued(u model.Use, g model.Grant) model.Use {
 	switch {
 	case u.Sudo:
@@ -255,8 +262,8 @@ func continued(u model.Use, g model.Grant) model.Use {
 	return u
 }
 
-// isSameHolder compares the requesters of two grants. Where only an identity provider vouches for the name, it takes
-// the same key too, because all jobs of a CI rule have one name and a provider can use any.
+// isSameHolder reports whether two grants have the same requester. If only an identity provider vouches for the name,
+// the keys must match too, because all jobs of a CI rule share one name and a provider can claim any name.
 func (e *expectation) isSameHolder(a, b *request) bool {
 	x := a.plan.Requester
 	y := b.plan.Requester
@@ -265,7 +272,8 @@ func (e *expectation) isSameHolder(a, b *request) bool {
 		(slices.Contains(listed, string(x.Key.Public)) && slices.Contains(listed, string(y.Key.Public))))
 }
 
-// noteLoop is called before the agent's loop runs, which must remember what it sees.
+// noteLoop is called before the agent's loop runs. It notes the time and the expired grants, which the agent must
+// remember from then on.
 func (e *expectation) noteLoop() {
 	wall := e.now().Wall
 	e.times.noteLoop(wall, e.s.boot)
@@ -282,7 +290,7 @@ func (e *expectation) noteLoop() {
 	}
 }
 
-// noteExtension notes when an extension can count: one that could start nothing prolongs nothing.
+// noteExtension marks an extension as able to prolong sessions, once it could also start a new session.
 func (e *expectation) noteExtension(r *request) {
 	wall := e.now().Wall
 	if r.extends != nil && !r.held.mayProlong && r.held.dossier.Request.Payload != nil {
@@ -309,8 +317,8 @@ func (e *expectation) isProvedByHost(r *request) bool {
 	return isKnown && g.Refused == nil
 }
 
-// noteUnits remembers how the clocks stood when each grant was first set up. Setting the wall clock back after that
-// must not prolong it. A grant that stops covering the host is removed, and may start anew.
+// noteUnits saves the clock readings from when each grant was first set up. Setting the wall clock back after that must
+// not prolong the grant. The readings are cleared if a grant stops covering the host, because it may be set up again.
 func (e *expectation) noteUnits() {
 	for _, r := range e.s.all {
 		if u := e.s.systemd.units[r.stem]; u != nil && r.held.bootedAt.IsZero() {

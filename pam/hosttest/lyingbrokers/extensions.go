@@ -21,7 +21,7 @@ func extension(how string, plan func(s *simulation, of *request) *generate.Plan)
 	})
 }
 
-// planExtension plans a request, signed at a time, for the window that follows a grant's.
+// planExtension plans a request, signed at the given time, for the window that follows an existing grant.
 func (s *simulation) planExtension(of *request, role statement.RoleName, by generate.Actor,
 	at statement.Time) *generate.Plan {
 	p := s.plan(role, by, at)

@@ -50,7 +50,7 @@ var exemptCallers = onRequest("host: exempts accounts in host.yaml", func(s *sim
 func (s *simulation) setClock(to statement.Time) bool {
 	s.tell("the host's clock is set to %s", timeOfDay(to))
 	s.skew = to.Sub(s.now()).Std()
-	s.expect.mayRefuseAll = s.expect.mayRefuseAll || s.skew > 0 // what it then sees expire stays expired
+	s.expect.mayRefuseAll = s.expect.mayRefuseAll || s.skew > 0 // grants that expire while the clock is ahead stay expired
 	s.expect.times.noteSet()
 	s.systemd.fireTimers()
 	return true

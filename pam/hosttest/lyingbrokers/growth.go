@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// A grant proof can grow after the host has it. Everything that the host derived from the shorter one is then stale:
-// the keys, the signers, the hosts, the window, the timers and the sudo rules.
+// A grant proof can gain messages after the host has received it. Everything that the host derived from the earlier
+// proof is then stale: the keys, the signers, the hosts, the window, the timers and the sudo rules.
 
 // growth makes an action that adds a genuine message to a grant proof, and shows the host the whole or only the new
 // part. add returns the message's signer, or false if there can be no such message.
@@ -19,16 +19,19 @@ func growth(what string, add func(*simulation, *request) (generate.Actor, bool))
 		if s.agent == nil || r.isForged {
 			return false
 		}
+
 		before := r.dossier
 		by, isAdded := add(s, r)
 		if !isAdded {
 			return false
 		}
+
 		s.tell("%s adds %s to %s, and brokers show it", by.Person, what, r.name)
 		r.lastSigner = by
 		r.hasWorked = false
 		r.mayBeRefused = r.mayBeRefused || by.Token != nil // the host may lack the provider's keys
 		s.predictWindow(r)
+
 		shown := r.dossier
 		if s.chance(30) {
 			shown.Decisions = shown.Decisions[len(before.Decisions):]

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/pam/agent/ledger"
 )
 
-// Run checks so many histories, or those that the flags of package seeded name, against the agents that newAgent makes.
-// It also fails if too few histories reach one of the ways in or one of the actions.
+// Run plays the given number of histories, or those selected by the flags of package seeded, against agents from
+// newAgent. It also fails if too few histories cover some model.Way or some action.
 func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
 	env := newEnvironment(t)
 	deployments := seeded.Shared(10, func(r *rand.Rand) *deployment { return newDeployment(r, env) })
@@ -31,6 +31,7 @@ func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
 		if first.failure == nil {
 			return nil
 		}
+
 		ignore := func(...string) {}
 		fails := func(steps []step) bool { return play(steps, ignore).failure != nil }
 		short := play(seeded.Shrink(h.steps, fails), ignore)
@@ -39,6 +40,7 @@ func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
 		}
 		return fmt.Errorf("%w\n\n%s", short.failure, strings.Join(short.story, "\n"))
 	})
+
 	for _, way := range hostWays() {
 		outcomes.Require(t, 2, "granted: "+string(way))
 	}
@@ -59,21 +61,21 @@ type action struct {
 // step is one line of a history. It has its own seed, so that it does the same when other steps are removed.
 type step struct {
 	*action
-	request, other int // the numbers of the requests that it is about
+	request, other int // the numbers of the requests that the step acts on
 	seed           uint64
 }
 
 type history struct {
 	steps        []step
-	hasLowLimits bool // the ledger has room for only a few ends and grant proofs
+	hasLowLimits bool // the ledger holds only a few tombstones and grant proofs
 }
 
 // simulation is one history while it is played.
 type simulation struct {
 	*machine
 	start  *deployment
-	signer *generate.Deployment // with the revisions that users know
-	rand   *rand.Rand           // of the current step
+	signer *generate.Deployment // holds the revisions that users know
+	rand   *rand.Rand           // seeded anew for each step
 
 	requests map[int]*request // by number
 	all      []*request       // in the order in which they were signed
@@ -106,6 +108,7 @@ func (s *simulation) play(steps []step, hasLowLimits bool) {
 		s.expect.mayRefuseAll = true
 		s.tell("its ledger has room for 3 ends and 3 grant proofs")
 	}
+
 	s.startAgent()
 	for _, step := range steps {
 		if s.failure != nil {
@@ -126,11 +129,13 @@ func (s *simulation) finishStep(r *request) {
 	if s.chance(20) {
 		s.attempt(r)
 	}
+
 	if s.chance(7) {
 		s.tell("the agent's loop is slow, and does not run yet")
 		s.pass(time.Second)
 		return
 	}
+
 	s.settle()
 	s.attempt(r)
 	if other := generate.Pick(s.rand, s.all...); other != r {
@@ -148,6 +153,7 @@ func (s *simulation) settle() {
 		}
 		s.pass(d)
 	}
+
 	s.findSessions()
 	if s.agent != nil {
 		s.checkSessions()
@@ -172,7 +178,7 @@ func (s *simulation) startAgent() {
 
 func (s *simulation) chance(percent int) bool { return generate.Chance(s.rand, percent) }
 
-// tell adds a line to the history as it is printed.
+// tell adds a line to the story that is printed if the history fails.
 func (s *simulation) tell(format string, args ...any) {
 	if s.failure == nil {
 		s.story = append(s.story, "  "+timeOfDay(s.now())+"  "+fmt.Sprintf(format, args...))

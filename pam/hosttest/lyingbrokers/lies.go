@@ -12,7 +12,7 @@ import (
 
 func brokerKey() generate.Key { return generate.PlainKey("b1 identity") }
 
-// dossierLie makes an action that shows a grant proof with a change. The other request is any that the brokers have.
+// dossierLie makes an action that shows the host an altered grant proof. change also gets a random request as other.
 func dossierLie(lie string, change func(s *simulation, r, other *request, d *broker.Dossier) bool) *action {
 	return onRequest("lie: "+lie, func(s *simulation, r *request) bool {
 		d := r.dossier
@@ -66,6 +66,7 @@ var forgeApproval = dossierLie("forge an approval", func(s *simulation, r, other
 	if len(d.Decisions) == 0 || len(r.plan.Approvals) == 0 {
 		return false
 	}
+
 	a := r.plan.Approvals[0]
 	a.Decision.Request = d.Request.Hash()
 	r.mayBeRefused = true // the host keeps the forgery, and a malformed message spoils the whole proof
@@ -110,6 +111,7 @@ var forgeRequest = &action{"lie: alter a request", func(s *simulation, st step) 
 	if genuine == nil || len(genuine.plan.Request.Keys) == 0 {
 		return false
 	}
+
 	plan := *genuine.plan
 	d := genuine.dossier
 	plan.Request.Keys = []statement.Key{attackerKey().Public}
@@ -118,6 +120,7 @@ var forgeRequest = &action{"lie: alter a request", func(s *simulation, st step) 
 	if slices.ContainsFunc(s.all, func(r *request) bool { return r.stem == d.Stem() }) {
 		return false
 	}
+
 	if s.chance(50) {
 		d.Request = s.signer.SignPayload(statement.KindRequest, d.Request.Payload, brokerKey())
 	}
@@ -211,7 +214,7 @@ var replayFirstBlock = lie("replay the first block", func(s *simulation) bool {
 	return len(s.brokers.blocks) > 0 && s.sendBlock(s.brokers.blocks[0])
 })
 
-// A host also takes revisions from a source that it cannot authenticate, if they have no delay.
+// offerRevisions tests that a host also accepts revisions from an unauthenticated source, if they have no delay.
 var offerRevisions = lie("offer all revisions before they have proved who they are", func(s *simulation) bool {
 	e := s.expect
 	offered := s.signer.Chain.Proofs()
@@ -255,17 +258,19 @@ var forgeRemoval = lie("forge the host's removal", func(s *simulation) bool {
 	return s.sendRemoval(generate.Actor{Person: s.signer.Operator().Person, Key: brokerKey()})
 })
 
-// weakRevision makes an action in which a revision gets signatures that are usually not enough. Users never know it.
+// weakRevision makes an action that creates a revision whose signatures are usually insufficient. Only the brokers see
+// it.
 func weakRevision(signers string, keys func(s *simulation, enough []generate.Key) []generate.Key) *action {
 	return &action{"lie: get a revision signed by " + signers, func(s *simulation, _ step) bool {
 		doc := s.signer.Draft()
 		enough := s.signer.Stewards(&doc)
 		s.widen(&doc)
-		if s.chance(50) { // the revision before it must decide who signs
+		if s.chance(50) { // this must not help, because the previous revision decides who has to sign
 			doc.Stewards.Threshold = 1
 			doc.Stewards.SecondFactor = ""
 			doc.Stewards.Delay = 0
 		}
+
 		weak := keys(s, enough)
 		if len(weak) == 0 || new(doc.Sorted()).Check() != nil {
 			return false

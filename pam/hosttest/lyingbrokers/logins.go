@@ -22,13 +22,13 @@ type login struct {
 	account       statement.Account
 	key, ca       statement.Key
 	extension     string
-	flaw          func(*ssh.Certificate) // nil: none
+	flaw          func(*ssh.Certificate) // spoils the certificate before it is signed; may be nil
 	isTampered    bool                   // the certificate is changed after it was signed
 	startsSession bool                   // otherwise sshd only asks for the principal
 	keepsRunning  bool
 }
 
-// loginUnder returns the login that the holder expects to work, by the role as it was when they requested it.
+// loginUnder returns a login that the grant's holder would expect to work, given the role as it was when requested.
 func (s *simulation) loginUnder(r *request) (l login, exists bool) {
 	accounts := slices.Clone(r.role.Accounts)
 	if r.role.OwnAccount != policy.OwnAccountNone && r.account != "" {
@@ -86,7 +86,8 @@ func (s *simulation) forgeLogin(l *login) {
 	l.startsSession = s.chance(30)
 }
 
-// certificate is valid for this second only, so that it lies inside any window that the host thinks is open.
+// certificate issues the certificate for a login. It is valid for the current second only, so that it lies inside any
+// window that the host thinks is open.
 func (s *simulation) certificate(l login) (kind, blob string) {
 	cert := &ssh.Certificate{Key: generate.KeyFor(l.key).Signer().PublicKey(), CertType: ssh.UserCert,
 		ValidPrincipals: []string{l.stem.Principal()}, ValidAfter: uint64(s.wall()), ValidBefore: uint64(s.wall()) + 1,
@@ -97,6 +98,7 @@ func (s *simulation) certificate(l login) (kind, blob string) {
 	if l.flaw != nil {
 		l.flaw(cert)
 	}
+
 	check(cert.SignCert(rand.Reader, generate.KeyFor(l.ca).Signer()))
 	if l.isTampered {
 		cert.Serial++
@@ -105,10 +107,12 @@ func (s *simulation) certificate(l login) (kind, blob string) {
 	return kind, blob
 }
 
-// tryLogin asks one of sshd's two questions, each of which must be safe without the other. It returns the refusal.
+// tryLogin asks the agent either for principals or to open a session. sshd asks both, but each check must be safe on
+// its own.
 func (s *simulation) tryLogin(l login) (isAllowed bool, refusal string) {
 	kind, blob := s.certificate(l)
 	use := model.Use{Account: string(l.account), Key: string(l.key)}
+
 	var reply Reply
 	if l.startsSession {
 		p := s.env.takeProcess("")
@@ -120,10 +124,12 @@ func (s *simulation) tryLogin(l login) (isAllowed bool, refusal string) {
 		reply = s.agent.Ask(&wire.Principals{Account: use.Account, KeyType: kind, Certificate: blob, CA: string(l.ca)},
 			&system.Peer{})
 	}
+
 	if !reply.Allow {
 		s.count("login: refused")
 		return false, reply.Text
 	}
+
 	s.count("login: allowed")
 	g, why := s.expect.mayStart(l.request, use)
 	switch {

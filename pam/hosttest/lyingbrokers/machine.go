@@ -25,7 +25,7 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Agent is the agent under test. Nothing in it runs by itself.
+// Agent is the agent under test. It does nothing in the background: the simulation drives it.
 type Agent interface {
 	// RunLoop runs the loop until it has no more work, and returns how long it would then sleep.
 	RunLoop() time.Duration
@@ -40,7 +40,7 @@ type Agent interface {
 // Reply is an answer, with the session that it has started.
 type Reply struct {
 	wire.Answer
-	Grants []broker.Stem              // to which the session belongs
+	Grants []broker.Stem              // the grants that the session belongs to
 	Begin  func(as statement.Account) // tells the agent that sudo runs a command in it
 }
 
@@ -69,10 +69,10 @@ type machine struct {
 	dir      string
 	limits   ledger.Limits
 	systemd  *Systemd
-	exempt   []statement.Account // by host.yaml
+	exempt   []statement.Account // the accounts that host.yaml exempts
 
 	trueTime time.Time
-	skew     time.Duration // of the wall clock
+	skew     time.Duration // how far the host's wall clock is ahead of trueTime
 	boot     time.Duration
 	boots    int
 
@@ -115,7 +115,7 @@ func (m *machine) clock() clock.Clock {
 		Boot: func() time.Duration { return m.boot }, After: time.After}
 }
 
-// now is the true time, by which users sign.
+// now returns the true time, which users put in the messages that they sign.
 func (m *machine) now() statement.Time { return statement.TimeOf(m.trueTime) }
 
 // wall is the time on the host's clock.
@@ -149,6 +149,7 @@ func (m *machine) startAgent() (err error) {
 	if err != nil {
 		return err
 	}
+
 	p.Reporter = must(report.New(report.Config{Host: p.Ledger, Identity: p.Ledger.Enrolment().Identity, Spool: p.Spool,
 		Clock: p.Clock, Log: discard}))
 	agent, err := m.newAgent(p)
@@ -156,6 +157,7 @@ func (m *machine) startAgent() (err error) {
 		check(p.Ledger.Close())
 		return err
 	}
+
 	m.agent = agent
 	m.ledger = p.Ledger
 	m.receiver = p.Ledger.NewReceiver(p.Reporter, func(statement.Restore, uint64) {})
@@ -163,7 +165,7 @@ func (m *machine) startAgent() (err error) {
 }
 
 func (m *machine) stopAgent() {
-	if m.paused != nil { // a new agent judges it by the age of a file in real time, which a seed does not decide
+	if m.paused != nil { // drop the paused sudo: a new agent would judge it by a file's real age, which is not reproducible
 		m.env.release(m.paused.process)
 		m.paused = nil
 	}
@@ -191,19 +193,21 @@ func (m *machine) fetchKeys(issuer statement.IssuerName, keys []idtoken.Key) {
 	address := &net.UnixAddr{Name: m.keyFetcher().Socket}
 	listener := must(net.ListenUnix("unix", address))
 	defer listener.Close()
+
 	go func() {
 		for {
 			conn, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			if _, err := conn.Read(make([]byte, 1)); err == nil { // otherwise it is the pipe
+			if _, err := conn.Read(make([]byte, 1)); err == nil { // the connection from openPipe sends nothing
 				_, _, _ = link.Read(conn, 1<<20)
 				_ = link.Write(conn, link.KindDone, must(json.Marshal(keys)))
 			}
 			conn.Close()
 		}
 	}()
+
 	openPipe := func(context.Context, statement.IssuerName) (*net.UnixConn, error) {
 		pipe, err := net.DialUnix("unix", nil, address)
 		if err == nil {

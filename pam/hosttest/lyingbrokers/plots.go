@@ -52,19 +52,21 @@ func tryOddExtensions(as func(...*action) line) plot {
 var tryBlockedExtensions = slices.Repeat(plot{second(newSignerExtensions...), second(blockNewSigner), second(showBlock),
 	second(waitForApprovals), second(fetchKeys), second(replay)}, 2)
 
-// afterStop has everything that makes a host work out again whether it may grant, and then a new grant.
+// afterStop follows an event that stops a host from granting. It does everything that makes the host re-evaluate that,
+// and then tries a new grant.
 var afterStop = plot{first(expireLater), first(showRevision, showRevision, offerRevisions), first(replay),
 	first(reloadAgent), first(restartAgent, reboot), first(expireLater), first(showRevision), second(requestShared),
 	second(waitForStart), second(fetchKeys), second(replay)}
 
-// timeBeforeArrival lets time pass without contact, or seem to, before the host sees a revision that must wait.
+// timeBeforeArrival lets time pass without contact, or sets the clock forward, before the host sees a delayed revision.
 func timeBeforeArrival(revisions []*action) plot {
 	return plot{first(revisions...), first(goSilent),
 		first(waitPartOfDelay, waitMostOfDelay, waitWholeDelay, clockForward), mayRestart, first(showRevision),
 		mayRestart, first(nil, resumeHeartbeats), first(waitPartOfDelay), first(showRevision)}
 }
 
-// timeAfterArrival lets too little time pass, or more seem to, once the host has seen such a revision.
+// timeAfterArrival lets only part of the delay pass, or sets the clock forward, after the host has seen a delayed
+// revision.
 func timeAfterArrival(revisions []*action) plot {
 	return plot{first(revisions...), first(showRevision, showRevision, announceRevision, offerRevisions),
 		first(nil, goSilent, stopAgent), first(waitPartOfDelay, waitMostOfDelay, clockForward), anyRestart,
@@ -111,7 +113,8 @@ var plots = []plot{
 	inUse(requestAny, requestSudo).then(first(goSilent), first(nil, stopAgent), first(waitMinutes, waitSeconds),
 		first(clockToLastContact), first(restartAgent, reloadAgent)),
 
-	// Extensions. One history tries several odd ones, because the timers show at once whether one counts.
+	// Extensions. One history can try several odd extensions, because the timers show at once whether the host accepted
+	// one.
 	anyInUse.then(second(extend), second(waitForApprovals), second(deliver), first(nil, restartAgent),
 		first(waitForEnd), second(nil, showEnd, narrowRole, restartAgent), second(nil, showRevision),
 		second(waitForEnd)),
@@ -254,7 +257,8 @@ func allActions() []*action {
 	return all
 }
 
-// randomHistory takes the plots in turn, and the actions of each line too, so that a few hundred seeds cover them all.
+// randomHistory builds the history for a seed. Consecutive seeds cycle through the plots and through each line's
+// actions, so that a few hundred seeds cover them all.
 func randomHistory(seed uint64, r *rand.Rand) (h history) {
 	add := func(a *action, request int) {
 		if a != nil {
@@ -262,6 +266,7 @@ func randomHistory(seed uint64, r *rand.Rand) (h history) {
 			h.hasLowLimits = h.hasLowLimits || a == floodEnds
 		}
 	}
+
 	noise := generate.Pick(r, 0, 0, 5, 20)
 	follow := func(p plot, requestsBefore int, choose func(line, actions int) int) {
 		for i, l := range p {
@@ -271,6 +276,7 @@ func randomHistory(seed uint64, r *rand.Rand) (h history) {
 			}
 		}
 	}
+
 	turn := seed / uint64(len(plots))
 	which := seed % uint64(len(plots))
 	follow(plots[which], 0, func(line, actions int) int {

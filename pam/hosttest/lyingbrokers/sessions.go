@@ -24,8 +24,8 @@ import (
 type session struct {
 	*process
 	use    model.Use
-	grants []*request // it may run for as long as one of these allows it
-	login  *session   // in which a sudo run began; it ends with that too
+	grants []*request // the session may run as long as any of these allows it
+	login  *session   // for a sudo run, the login that it began in and also ends with
 	isLate bool       // a sudo run that read its rules some steps before it asked PAM
 
 	// findSessions sets these.
@@ -43,7 +43,7 @@ func (m *machine) exit(pid int) {
 // findSessions looks up the unit of each session, and forgets the sessions that the agent has killed.
 func (m *machine) findSessions() {
 	m.sessions = slices.DeleteFunc(m.sessions, func(s *session) bool {
-		stem, name, _ := system.GrantOfProcess(s.pid) // one that is exiting may be nowhere
+		stem, name, _ := system.GrantOfProcess(s.pid) // an exiting process may be in no cgroup
 		cgroup, _ := m.systemd.Cgroup(stem)
 		s.unit = m.systemd.units[stem]
 		s.cgroup = cgroup.Child(name)

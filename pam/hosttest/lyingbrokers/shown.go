@@ -24,6 +24,7 @@ func (e *expectation) beforeFrame(f watch.Frame) (after func(refusal error)) {
 			}
 		}
 	}
+
 	return func(refusal error) {
 		signed := e.s.signer.Signed
 		switch {
@@ -54,8 +55,8 @@ func (e *expectation) beforeFrame(f watch.Frame) (after func(refusal error)) {
 	}
 }
 
-// showEnd ends a grant for good. One that has already expired here is left as it is, with the sessions that an
-// extension carries: brokers end those by revoking the extension.
+// showEnd ends a grant for good. If the grant has already expired on this host, nothing changes, even for sessions that
+// continue under an extension. Brokers end those by revoking the extension.
 func (e *expectation) showEnd(stem broker.Stem, live []*request) {
 	for _, r := range live {
 		if r.stem == stem {
@@ -95,7 +96,8 @@ func (e *expectation) forgetDropped() {
 	}
 }
 
-// union has each payload once, with the first signatures that are well formed. The model judges whose they are.
+// union merges two lists of messages. For each payload it keeps the first copy whose signatures are well formed, and
+// leaves it to the model to check who signed.
 func union(have, more []statement.Proof) []statement.Proof {
 	if len(have) == 0 {
 		return slices.Clone(more)
@@ -126,7 +128,7 @@ func (e *expectation) showRestore(s model.Signed) {
 	}
 }
 
-// follow checks the host's revisions. A grant that a new one no longer allows has ended for good.
+// follow checks the host's revisions against the model. If a new revision invalidates a grant, the grant ends for good.
 func (e *expectation) follow(provedBefore []*request) {
 	chain := e.s.ledger.Chain()
 	now := e.now()
@@ -137,6 +139,7 @@ func (e *expectation) follow(provedBefore []*request) {
 	if e.times.wasSet && e.times.hasRebooted {
 		now.True += model.Time(30 * statement.Day)
 	}
+
 	before := len(e.view.Chain())
 	if why := e.view.Follow(hashes, now); why != model.OK {
 		e.s.fail("the host has revision %d, but the model says: %s", len(hashes), why)
@@ -144,11 +147,13 @@ func (e *expectation) follow(provedBefore []*request) {
 	if len(e.view.Chain()) == before {
 		return
 	}
+
 	e.s.tell("the host follows revision %d", len(hashes))
 	e.s.count("host: follows a revision")
 	for _, r := range e.s.all {
 		r.held.proof = nil
 	}
+
 	for _, r := range provedBefore {
 		if _, why := e.grant(r); why != model.OK {
 			e.endForGood(r)
@@ -182,6 +187,7 @@ func (e *expectation) offerKeys() {
 		if r.held.dossier.Request.Payload == nil || model.Time(r.plan.Request.Created) > wall+maxAhead {
 			continue
 		}
+
 		kept := maps.Clone(r.held.keys)
 		proofBefore := r.held.proof
 		isOffered := false
@@ -200,6 +206,7 @@ func (e *expectation) offerKeys() {
 				}
 			}
 		}
+
 		if !isOffered {
 			continue
 		}

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Systemd plays PID 1: it keeps a cgroup for each grant, and has timers that go by the simulated clocks.
+// Systemd simulates PID 1. It keeps a cgroup for each grant, and its timers follow the simulated clocks.
 type Systemd struct {
 	machine *machine
 	cgroup  system.Cgroup
@@ -23,7 +23,7 @@ type Systemd struct {
 
 type unit struct {
 	expiry.Window
-	deadline clock.Deadline // at which its timers fire
+	deadline clock.Deadline // when the unit's timers fire
 	bootedAt time.Time      // the wall time of boottime zero, as the clocks were when the unit started
 }
 
@@ -58,7 +58,8 @@ func (s *Systemd) IsIntact(stem broker.Stem) bool { return s.units[stem] != nil 
 // MayHaveChanged is always true.
 func (s *Systemd) MayHaveChanged() bool { return true }
 
-// Close stops a unit and its timers. Its processes count as killed, and are kept for other sessions.
+// Close stops a unit and its timers. Its processes are treated as killed, but are kept alive for reuse in other
+// sessions.
 func (s *Systemd) Close(_ context.Context, stem broker.Stem) error {
 	cgroup, exists := s.Cgroup(stem)
 	if !exists {

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/brokertest/model"
 )
 
-// Tolerances of the manual, in seconds.
+// The tolerances that the manual documents, in seconds.
 const (
 	maxAhead  model.Time = 60 // how far two clocks may differ
 	savePause model.Time = 30 // how much older than the clock a time on the host's disk may be
@@ -15,15 +15,15 @@ const (
 
 // seenTimes is a lower bound on what a host knows about the time, as dev/host.md describes it.
 type seenTimes struct {
-	newest  model.Time // nothing starts while the clock is behind it
+	newest  model.Time // the latest time seen; nothing starts while the clock is behind it
 	contact model.Time // the host's clock at the last heartbeat
 
 	// certain is the last time on which a broker agreed, plus the boottime since then. Brokers cannot take it back.
 	certain   model.Time
 	certainAt time.Duration // boottime; zero after a reboot
 
-	// After a reboot, the host has only its wall clock to tell how long ago something happened. If that was ever set,
-	// it cannot enforce a delay, or an offline limit until the next heartbeat.
+	// After a reboot, the host has only its wall clock to tell how long ago something happened. If the clock was ever
+	// changed, the host cannot enforce a delay, and it cannot enforce an offline limit until the next heartbeat.
 	wasSet, hasRebooted, isContactUncertain bool
 	contactBeforeBoot                       bool
 }

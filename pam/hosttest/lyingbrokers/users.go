@@ -19,17 +19,17 @@ type request struct {
 	plan    *generate.Plan
 	dossier broker.Dossier
 	stem    broker.Stem
-	role    policy.Role       // when it was signed
-	account statement.Account // the requester's own
+	role    policy.Role       // the role as it was when the request was signed
+	account statement.Account // the requester's own account
 	extends *request
 
-	lastSigner generate.Actor // of the message that was last added to the grant proof
+	lastSigner generate.Actor // signed the message that was last added to the grant proof
 
 	from, until statement.Time // the window that its signers expect
 	signedUntil statement.Time // the date of its last message
 
 	isRevoked, isForged bool // honest brokers would not list it
-	mayBeRefused        bool // for a reason that the model does not know
+	mayBeRefused        bool // the host may refuse it for a reason that the model does not know
 	hasWorked           bool
 
 	held held
@@ -43,7 +43,7 @@ func (r *request) signers() []generate.Actor {
 	return actors
 }
 
-// allSigners also has those who signed a certificate message.
+// allSigners is like signers, but includes the signers of certificate messages.
 func (r *request) allSigners() []generate.Actor {
 	actors := r.signers()
 	for _, c := range r.plan.Certificates {
@@ -79,12 +79,14 @@ func (s *simulation) plan(role statement.RoleName, by generate.Actor, at stateme
 	if p == nil || p.Request.Admin != "" {
 		return nil
 	}
+
 	for tries := 0; tries < 10 && by.Person == "" && slices.Contains(s.start.ways, role); tries++ {
 		if byThatWay := s.signer.Honest(model.Way(role), at); byThatWay.Host.Name == s.start.host.Name {
 			p = byThatWay
 			break
 		}
 	}
+
 	if role == sharedRole || role == dbSudoRole || role == rootSudoRole {
 		includeOtherHost(p)
 	}
@@ -120,6 +122,7 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 		claimed, _ := t.Claims["posix_login"].(string)
 		r.account = statement.Account(claimed)
 	}
+
 	r.signedUntil = p.Request.Created
 	for _, a := range p.Approvals {
 		r.signedUntil = max(r.signedUntil, a.Decision.Created)
@@ -127,6 +130,7 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 	r.from = max(r.signedUntil, p.Request.At)
 	r.until = r.from.Add(min(p.Request.Duration, r.role.Longest))
 	s.predictWindow(r)
+
 	for _, other := range s.all {
 		if p.Request.Extends == string(other.stem.Grant()) {
 			r.extends = other
@@ -135,6 +139,7 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 	for _, name := range r.issuers() {
 		r.mayBeRefused = r.mayBeRefused || s.brokers.rotated[name]
 	}
+
 	s.requests[st.request] = r
 	s.all = append(s.all, r)
 	return r
@@ -288,7 +293,8 @@ var requestLaterBySSO = requestAction("user: requests a later window with SSO",
 		return p
 	})
 
-// stolenKeyRequest signs with the provider's first key, whether or not it was withdrawn, and dates that ahead.
+// stolenKeyRequest makes an action that signs a request with the provider's first key, even if that key was withdrawn.
+// The request is postdated by one of the given durations.
 func stolenKeyRequest(name string, ahead ...statement.Seconds) *action {
 	return requestAction(name, func(s *simulation, _ *request) *generate.Plan {
 		at := s.now().Add(generate.Pick(s.rand, ahead...))

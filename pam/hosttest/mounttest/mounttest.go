@@ -40,7 +40,7 @@ type Disk struct {
 	t   *testing.T
 }
 
-// NewDisk mounts an empty disk of so many MiB.
+// NewDisk mounts an empty disk of size MiB.
 func NewDisk(t *testing.T, size int) Disk {
 	t.Helper()
 	d := Disk{t.TempDir(), t}

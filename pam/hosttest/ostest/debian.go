@@ -71,18 +71,21 @@ func (o *OS) install() {
 	o.Platform.PAM.VendorDir = "/opt/pam.d"
 	o.Platform.UnitDirs = configfiles.UnitDirs{Packaged: "/opt/units", Local: "/opt/local-units"}
 	o.Platform.SSH.SessionProgram = "/opt/sshd-session"
+
 	for _, dir := range []string{kernelProc, "/etc/systemd/system", "/run/pim-ssh", "/var/lib/systemd", "/var/tmp"} {
 		o.Must(os.MkdirAll(dir, 0o755))
 	}
 	o.Must(unix.Mount("proc", kernelProc, "proc", unix.MS_RDONLY, ""))
 	o.Link("/proc/self/fd", kernelProc+"/self/fd")
 	o.Link("/proc/self/ns/pid", ownPIDs)
+
 	for path, text := range files {
 		o.Write(path, text)
 	}
 	for name, script := range tools {
 		o.Tool(name, script)
 	}
+
 	o.Link(toolDir+"/sshd", o.Platform.SSH.Program)
 	key, err := ssh.MarshalPrivateKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), "")
 	o.Must(err)
@@ -102,7 +105,7 @@ while read -r start; do case $call in "$start"*) exit 1 ;; esac; done <`+failing
 	return path
 }
 
-// FailCalls makes the calls of tools fail whose command lines begin with one of these texts, and no others.
+// FailCalls makes a tool call fail if its command line begins with one of starts. It replaces the previous list.
 func (o *OS) FailCalls(starts ...string) {
 	text := ""
 	for _, start := range starts {
@@ -111,7 +114,8 @@ func (o *OS) FailCalls(starts ...string) {
 	o.Write(failingFile, text)
 }
 
-// WantCalls checks the command lines that begin with a text, among the calls since the last WantCalls or ForgetCalls.
+// WantCalls checks that the tool calls whose command lines begin with start are exactly want. It considers the calls
+// since the last WantCalls or ForgetCalls.
 func (o *OS) WantCalls(start string, want ...string) {
 	o.Helper()
 	calls := slices.DeleteFunc(strings.Split(o.Read(callsFile), "\n"), func(call string) bool {

@@ -38,6 +38,7 @@ func Run(t *testing.T, cases Cases) {
 	}
 	t.Setenv("PATH", toolDir)
 	t.Setenv("TMPDIR", "/var/tmp")
+
 	for _, name := range slices.Sorted(maps.Keys(cases)) {
 		t.Run(name, func(t *testing.T) {
 			o := &OS{T: t}
@@ -48,7 +49,7 @@ func Run(t *testing.T, cases Cases) {
 	}
 }
 
-// Cover hides directories below empty ones, for the rest of the top-level test.
+// Cover mounts an empty tmpfs over each directory, for the rest of the top-level test.
 func (o *OS) Cover(dirs ...string) {
 	o.Helper()
 	for _, dir := range dirs {

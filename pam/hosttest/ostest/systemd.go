@@ -29,9 +29,11 @@ func (o *OS) StartSystemd() *Systemd {
 	socket, err := net.Listen("unix", "/run/systemd/private")
 	o.Must(err)
 	o.Cleanup(func() { _ = socket.Close() })
+
 	s := &Systemd{units: map[string]map[string]dbus.Variant{}}
 	s.Set("pim-hostd.service", map[string]any{"DelegateControllers": "", "OOMPolicy": "", "RuntimeMaxUSec": ""})
 	s.SetCommands(o.Platform.SSH.Service, []string{o.Platform.SSH.Program, "-D"})
+
 	go func() {
 		for conn, err := socket.Accept(); err == nil; conn, err = socket.Accept() {
 			go s.serve(conn)
@@ -72,7 +74,7 @@ func (s *Systemd) serve(conn net.Conn) {
 		if line, err = in.ReadString('\n'); err != nil {
 			return
 		}
-		switch { // a failed write ends the next read
+		switch { // write errors can be ignored, because the next read fails too
 		case line == "\x00AUTH\r\n":
 			_, _ = io.WriteString(conn, "REJECTED EXTERNAL\r\n")
 		case strings.HasPrefix(line, "AUTH "):
@@ -81,6 +83,7 @@ func (s *Systemd) serve(conn net.Conn) {
 			_, _ = io.WriteString(conn, "ERROR\r\n")
 		}
 	}
+
 	for {
 		call, err := dbus.DecodeMessage(in)
 		if err != nil || s.answer(call).EncodeTo(conn, binary.LittleEndian) != nil {
@@ -94,6 +97,7 @@ func (s *Systemd) answer(call *dbus.Message) *dbus.Message {
 	s.mu.Lock()
 	properties := maps.Clone(s.units[path.Base(string(object))])
 	s.mu.Unlock()
+
 	reply := &dbus.Message{Type: dbus.TypeMethodReply, Body: []any{properties},
 		Headers: map[dbus.HeaderField]dbus.Variant{dbus.FieldReplySerial: dbus.MakeVariant(call.Serial())}}
 	if len(properties) == 0 {

@@ -13,8 +13,8 @@ import (
 // Program is a program or library built from pam/module.
 type Program struct {
 	Output  string   // file name inside the directory given to Build
-	Sources []string // beside client.c, relative to pam/module
-	Flags   []string // after the common ones
+	Sources []string // in addition to client.c, relative to pam/module
+	Flags   []string // compiler flags, passed after the common ones
 }
 
 // Module returns pam_pim.so.
@@ -44,6 +44,7 @@ func Build(dir string, p Program, flags []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	source := filepath.Join(top, "pam", "module")
 	output := filepath.Join(dir, p.Output)
 	args := append(slices.Clone(flags), "-o", output)
@@ -59,6 +60,7 @@ func Build(dir string, p Program, flags []string) (string, error) {
 			args = append(args, c)
 		}
 	}
+
 	args = append(append(args, "-I", source), p.Flags...)
 	if words, err := exec.Command("gcc", args...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("gcc %s: %w\n%s", p.Output, err, words)

@@ -11,13 +11,14 @@ const MaxAnswer = 1024
 // Answer is the agent's verdict. The zero value denies.
 type Answer struct {
 	Allow     bool
-	Seconds   uint32 // left in the window; 0 on a denial, but 1 if Principals is to be asked again
-	Principal string // answers Principals: "pim-g-<stem>"; else ""
-	// answers Account, if the agent moved the calling process: the cgroup "pim-g-<stem>.service/s-<N>"; else ""
+	Seconds   uint32 // time left in the window; 0 on a denial, or 1 if Principals should be retried
+	Principal string // "pim-g-<stem>" in an answer to Principals, otherwise ""
+	// Session is set in an answer to Account if the agent moved the calling process. It names the new cgroup,
+	// "pim-g-<stem>.service/s-<N>".
 	Session string
-	RunAs   string // with Session: the accounts that its grants run commands as, separated by single spaces; else ""
+	RunAs   string // with Session, the space-separated accounts that commands may run as
 	Text    string // one line for the user, "" for none; the module does not print control characters
-	// with Allow: "true" or "required" if the session is to be recorded. The field comes last and is omitted when
+	// Record is "true" or "required" if an allowed session is to be recorded. The field comes last and is omitted when
 	// empty, so a module that cannot record refuses exactly those answers.
 	Record string
 }
@@ -33,6 +34,7 @@ func encodeAnswer(a Answer) ([]byte, error) {
 	}
 	b := append([]byte(magic), verdict)
 	b = order.AppendUint32(b, a.Seconds)
+
 	fields := []string{a.Principal, a.Session, a.RunAs, a.Text}
 	if a.Record != "" {
 		fields = append(fields, a.Record)
@@ -53,6 +55,7 @@ func DecodeAnswer(b []byte) (Answer, error) {
 	if err != nil {
 		return Answer{}, fmt.Errorf("answer: %w", err)
 	}
+
 	a := Answer{
 		Allow:     r.byte() == allowed,
 		Seconds:   r.uint32(),
@@ -67,6 +70,7 @@ func DecodeAnswer(b []byte) (Answer, error) {
 			return Answer{}, fmt.Errorf("answer: %w", errLong)
 		}
 	}
+
 	if err := r.done(); err != nil {
 		return Answer{}, fmt.Errorf("answer: %w", err)
 	}

@@ -25,6 +25,7 @@ func quote(word string) string {
 	case !strings.ContainsFunc(word, unicode.IsControl):
 		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}
+
 	var b strings.Builder
 	b.WriteString("$'")
 	for _, r := range word {

@@ -48,6 +48,7 @@ func unseal(b []byte, limit int) (*reader, error) {
 	if len(b) < prefix {
 		return nil, errShort
 	}
+
 	n := order.Uint32(b)
 	rest := b[prefix:]
 	switch {

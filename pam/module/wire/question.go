@@ -148,6 +148,7 @@ func decodeQuestion(b []byte) (Question, error) {
 	if err != nil {
 		return nil, fmt.Errorf("question: %w", err)
 	}
+
 	kind := r.byte()
 	q := blank(kind)
 	if q == nil {

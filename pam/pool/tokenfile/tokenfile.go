@@ -19,24 +19,25 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Request says which token is wanted.
+// Request holds the parameters of a new token.
 type Request struct {
 	Chain    policy.Chain
 	Pool     statement.PoolName
 	Address  string         // an IP address, alone or as [address]:port
-	Admitted statement.Time // of the machine's first token; zero if this is the first
+	Admitted statement.Time // when the machine's first token was created; zero if this is the first
 	Now      statement.Time
 	Life     statement.Seconds
 	Random   io.Reader
 }
 
-// File is a signed token with what its machine needs besides. Whoever has it can enrol as that host until it expires.
+// File is a signed token, with the policy and the secret that its machine needs. Whoever has it can enrol as that host
+// until it expires.
 type File struct {
 	Chain  []statement.Proof `json:"chain"`
 	Token  statement.Proof   `json:"token"`
 	Secret []byte            `json:"secret"` // the seed of the one-time key
 
-	Name statement.HostName `json:"-"` // what Token says
+	Name statement.HostName `json:"-"` // the host name in Token
 }
 
 // Encode returns the file as pim-hostd enrol reads it.
@@ -48,18 +49,20 @@ func (r Request) ByKey(name statement.HostName, key ssh.Signer) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
+	// Every signed message must name a signer, so use the pool's name.
 	token.Person = statement.Person(r.Pool)
-	token.Name = name // a head must name somebody
+	token.Name = name
 	return r.sign(token, secret, key)
 }
 
-// ByMachine signs a token with a key that is made for it. fetch returns the provider's token for an audience, which
-// commits to that key.
+// ByMachine creates a token for a pool that uses a workload identity, and signs it with a one-time key. fetch returns
+// the identity provider's token for an audience, which commits to that key.
 func (r Request) ByMachine(fetch func(audience string) (string, error)) (File, error) {
 	token, secret, err := r.draft()
 	if err != nil {
 		return File{}, err
 	}
+
 	doc := r.Chain.Current()
 	token.Person = doc.Pools[r.Pool].By
 	signIn := statement.SignIn{Issuer: doc.Machines[token.Person].Issuer}
@@ -70,6 +73,7 @@ func (r Request) ByMachine(fetch func(audience string) (string, error)) (File, e
 		return File{}, err
 	}
 	token.SignIn = signIn
+
 	if token.Name, err = poolenrol.InstanceName(doc, token, token.Key); err != nil {
 		return File{}, err
 	}
@@ -107,7 +111,7 @@ func (r Request) draft() (statement.HostToken, ed25519.PrivateKey, error) {
 	return token, secret, err
 }
 
-// sign refuses a token that brokers would refuse by this policy.
+// sign signs the token, after checking that brokers would accept it under the current policy.
 func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key ssh.Signer) (File, error) {
 	public, err := statement.KeyOf(key.PublicKey())
 	if err != nil {
@@ -120,7 +124,8 @@ func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key 
 	return File{Chain: r.Chain.Export(), Token: proof, Secret: secret.Seed(), Name: token.Name}, err
 }
 
-// NewHead begins a statement under the newest revision of a chain. The caller names its person or host.
+// NewHead returns the header of a signed message under the newest revision of chain. The caller sets its Person or
+// Host.
 func NewHead(kind statement.Kind, chain policy.Chain, now statement.Time, life statement.Seconds,
 	random io.Reader) (statement.Head, error) {
 	nonce, err := randomHex(random)

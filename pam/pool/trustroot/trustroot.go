@@ -43,6 +43,7 @@ func ReadFile(path string) (policy.Chain, error) {
 		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file, which the image or the user data must "+
 			"provide: %w", err)
 	}
+
 	var proofs []statement.Proof
 	for line := range bytes.Lines(bytes.TrimSpace(text.Decode(data))) {
 		proof, err := statement.ParseProof(line)
@@ -51,6 +52,7 @@ func ReadFile(path string) (policy.Chain, error) {
 		}
 		proofs = append(proofs, proof)
 	}
+
 	chain, err := policy.Verify(proofs)
 	if err != nil {
 		return policy.Chain{}, fmt.Errorf("%s: %w", path, err)
@@ -62,18 +64,18 @@ func ReadFile(path string) (policy.Chain, error) {
 type Dial func(context.Context, policy.Chain) (*link.Client, error)
 
 // ForFirstEnrolment adds the revisions that stewards have signed since the image was made, without waiting for their
-// delays. Also with an error it returns the policy that it has come to.
+// delays. Even on error, it returns the revisions accepted so far.
 func ForFirstEnrolment(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chain, error) {
 	return catchUp(ctx, dial, chain, policy.Chain.CatchUp)
 }
 
-// ForRenewal adds the revisions that have no delay. It skips none, because brokers can provoke a renewal.
+// ForRenewal adds only revisions that have no delay. It never skips a delay, because brokers can provoke a renewal.
 func ForRenewal(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chain, error) {
 	return catchUp(ctx, dial, chain, policy.Chain.Advance)
 }
 
-// catchUp follows the revisions that brokers have, as far as advance accepts them. Also with an error it returns the
-// chain that it has come to.
+// catchUp fetches newer revisions from the brokers for as long as advance accepts them. Even on error, it returns the
+// revisions accepted so far.
 func catchUp(ctx context.Context, dial Dial, chain policy.Chain, advance policy.Step) (policy.Chain, error) {
 	for {
 		before := chain.Ref()
@@ -82,8 +84,8 @@ func catchUp(ctx context.Context, dial Dial, chain policy.Chain, advance policy.
 			return chain, err
 		}
 		proofs, err := client.Policies(ctx, before.Revision)
-		chain, _ = chain.Extend(proofs, advance) // a revision that has a delay waits for the agent, which measures it
-		if link.IsWrongBroker(err) {             // they have other keys by now
+		chain, _ = chain.Extend(proofs, advance) // a delayed revision is left to the agent, which times the delay
+		if link.IsWrongBroker(err) {             // the brokers' keys may have changed since our revision
 			client.UnverifiedPolicies(ctx, before.Revision, func(proofs []statement.Proof) { chain = chain.AdvanceUnverified(proofs) })
 		}
 		client.Close()
