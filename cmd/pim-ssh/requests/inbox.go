@@ -76,7 +76,8 @@ func (item Item) cells(c *cli.Connection) []term.Cell {
 	cells := term.Cells(item.Row...)
 	role := slices.Index(inboxHeader, "ROLE")
 	asked := slices.Index(inboxHeader, "ASKED")
-	cells[role].Tone, cells[asked] = item.tone, c.TimeCell(item.at, item.Row[asked])
+	cells[role].Tone = item.tone
+	cells[asked] = c.TimeCell(item.at, item.Row[asked])
 	cells[slices.Index(inboxHeader, "WHY")].OnTerminal = item.reason
 	return cells
 }
