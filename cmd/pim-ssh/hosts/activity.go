@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Activity is one thing that a host reported of a grant, as the host signed it.
+// Activity is an event under a grant, such as a login or a sudo command, taken from a host's signed report.
 type Activity struct {
 	At      statement.Time       `json:"at"`
 	Host    statement.HostName   `json:"host"`
@@ -56,7 +56,8 @@ var activityLabels = map[statement.ReportWhat]string{statement.SessionOpened: "l
 	statement.CommandRan: "sudo ran", statement.ReportsSummed: "summary",
 	statement.SessionRefused: "refused", statement.ResidueFound: "leftovers"}
 
-// isActivity leaves out the sessions of sudo, whose commands are shown.
+// isActivity reports whether a report is shown as activity. Sudo sessions are left out, because their commands are
+// shown instead.
 func isActivity(r statement.Report) bool {
 	return activityLabels[r.What] != "" && (r.What != statement.SessionOpened || r.Service == "sshd")
 }
@@ -75,6 +76,7 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 		}
 		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Detail, Quoted: true})
 	}
+
 	if len(fields) > 0 {
 		fields = append(fields, term.NewField("reports", "signed by their hosts; only an auditor can check that none is missing"))
 	}

@@ -24,7 +24,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// addFlags are those of host add, and its argument.
+// addFlags holds the flags and the argument of host add.
 type addFlags struct {
 	tokenFlags
 	pool poolFlags
@@ -61,6 +61,7 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			if flags.pool.name != "" {
 				return addPool(cmd.Context(), env, flags, edit)
 			}
+
 			if slices.ContainsFunc(args, func(name string) bool { return strings.Contains(name, "=") }) {
 				return cli.Usage(addExample, "a label needs --label before it")
 			}
@@ -73,6 +74,7 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			return nil
 		},
 	}
+
 	set := cmd.Flags()
 	set.StringSliceVar(&flags.labels, "label", nil, "a label, as `KEY=VALUE`, that roles use to select hosts; can be repeated")
 	set.StringSliceVar(&flags.addresses, "address", nil,
@@ -83,7 +85,7 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 	return cmd
 }
 
-// checkAddFlags refuses the flags of the command's other form.
+// checkAddFlags refuses single-host flags with --pool, and pool flags without it.
 func checkAddFlags(cmd *cobra.Command, isPool bool) error {
 	for _, name := range []string{"address", "expires"} {
 		if isPool && cmd.Flags().Changed(name) {
@@ -115,7 +117,8 @@ func (a addedJSON) print(env *cli.Env) error {
 	return nil
 }
 
-// invited returns the command for a line. It enforces only if that is not risky, and custodians could get back in.
+// invited returns the pim-hostd join command for a join code. It adds --enforce only if isRisky is false and the policy
+// has break-glass custodians, who could recover from a lockout.
 func invited(c *cli.Connection, name string, line invite.Line, isRisky bool) addedJSON {
 	next := "pim-hostd join " + line.Text()
 	switch {
@@ -139,6 +142,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if err != nil {
 		return err
 	}
+
 	c, life, err := connectAsOperator(ctx, env, flags)
 	if err != nil {
 		return err
@@ -146,11 +150,13 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if life > invite.MaxLife {
 		return cli.Usage("--expires 7d", "a join code cannot be valid for longer than 7 days")
 	}
+
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return err
 	}
-	found, err := c.FindHosts(ctx, api.HostsNamed(body.Name)) // also so that ssh does not take a removed host for the new one
+	// This also refreshes the saved hosts, so that ssh does not mistake a removed host for the new one.
+	found, err := c.FindHosts(ctx, api.HostsNamed(body.Name))
 	if err != nil {
 		return err
 	}
@@ -159,6 +165,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 			return confirmEnrolled(c, listed, found.Hosts[body.Name], flags, body)
 		}
 	}
+
 	warnOfListedLabels(c, body)
 	warnOfUnusedLabels(c, body.Labels)
 	warnOfSharedAddresses(env, conflictingHosts(ctx, c, body), body)
@@ -170,13 +177,16 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if risk != nil {
 		c.Term.Warn("warning: %s", risk)
 	}
+
 	line, err := hostLine(ctx, c, brokers, body, life)
 	if err != nil {
 		return err
 	}
+
 	isShown := term.IsTerminal(env.Stdout) && !env.JSON()
 	result := invited(c, string(body.Name), line, risk != nil && isShown && !yes)
-	if isShown && term.IsTerminal(os.Stdin) && !env.NoInput { // scripts take the line from the third word
+	// Add sudo only for interactive use, because scripts expect the join code to be the third word.
+	if isShown && term.IsTerminal(os.Stdin) && !env.NoInput {
 		result.Next = "sudo " + result.Next
 	}
 	env.Term.Info("this join code works once, until %s; install pim-ssh-host on %s (address %s), and run this there as root:",
@@ -184,7 +194,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	return result.print(env)
 }
 
-// bodyAsSSH is body for a name that is a destination of ssh: an alias or an IP address, perhaps with a port.
+// bodyAsSSH is like body, but treats the name as an ssh destination: an alias or an IP address, with an optional port.
 func (flags tokenFlags) bodyAsSSH(ctx context.Context, env *cli.Env) (statement.HostToken, error) {
 	route, _ := ssh.Route(ctx, flags.name)
 	flags.name, _ = hostaddr.Split(flags.name)
@@ -207,7 +217,8 @@ func checkUsable(ctx context.Context, c *cli.Connection, body statement.HostToke
 		invite.CheckRoles(c.Policy(), body.Name, c.Policy().LabelsOf(body.Name, "", body.Labels)))
 }
 
-// confirmEnrolled answers for a name that is taken. It signs nothing, so it cannot give that host other labels.
+// confirmEnrolled handles host add for a name that is already enrolled. It signs nothing, so it fails if different
+// labels or addresses were requested.
 func confirmEnrolled(c *cli.Connection, listed api.HostView, host client.Host, flags tokenFlags,
 	wanted statement.HostToken) error {
 	replace := fmt.Sprintf("if another machine replaces it, first run: pim-ssh host remove %s --why TEXT", wanted.Name)
@@ -228,13 +239,15 @@ func confirmEnrolled(c *cli.Connection, listed api.HostView, host client.Host, f
 		Next: invite.SSHCommand(c.Policy(), wanted.Name, host.Token.Labels)}.print(c.Env)
 }
 
-// hostLine returns the line that an earlier run printed if it is still good, and otherwise a new one.
+// hostLine returns a join code for a host. It reuses the code from an earlier run if that is unused and still matches
+// the request.
 func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body statement.HostToken,
 	life statement.Seconds) (invite.Line, error) {
 	saved, err := c.SavedLines(invite.Host)
 	if err != nil {
 		return invite.Line{}, err
 	}
+
 	if line, exists := saved.Load(string(body.Name)); exists {
 		token, isUnused := unusedToken(ctx, brokers, line)
 		if isUnused && token.Created >= c.RemovedHosts()[body.Name].At {
@@ -247,10 +260,12 @@ func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body 
 				labelsOrNone(token.Labels), c.Time(line.Expires))
 		}
 	}
+
 	line, err := newHostLine(ctx, c, brokers, body, life)
 	if err != nil {
 		return invite.Line{}, err
 	}
+
 	for _, address := range body.Addresses {
 		if address == string(body.Name) {
 			continue
@@ -262,7 +277,7 @@ func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body 
 	return line, saved.Save(string(body.Name), line)
 }
 
-// cancelLine uses up the line that this computer printed last for a host, if no machine has used it.
+// cancelLine cancels the last join code that this computer printed for a host, unless a machine has already used it.
 func cancelLine(ctx context.Context, c *cli.Connection, name statement.HostName) error {
 	saved, err := c.SavedLines(invite.Host)
 	if err != nil {
@@ -272,6 +287,7 @@ func cancelLine(ctx context.Context, c *cli.Connection, name statement.HostName)
 	if !exists || line.Expires <= c.Clock() {
 		return nil
 	}
+
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return err
@@ -286,7 +302,7 @@ func cancelLine(ctx context.Context, c *cli.Connection, name statement.HostName)
 	return nil
 }
 
-// unusedToken returns the token of a line that no machine has used yet, as far as its broker says.
+// unusedToken returns the host token behind a join code, if the broker reports that no machine has used the code yet.
 func unusedToken(ctx context.Context, brokers *api.Client, line invite.Line) (token statement.HostToken, isUnused bool) {
 	mail, err := brokers.ReadMailbox(ctx, line)
 	if err != nil || mail.Reply != nil {
@@ -306,6 +322,7 @@ func newHostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, bo
 	if err != nil {
 		return invite.Line{}, err
 	}
+
 	key := line.NewTokenKey()
 	if err := completeToken(c, &body, life, key); err != nil {
 		return invite.Line{}, err
@@ -314,6 +331,7 @@ func newHostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, bo
 	if err != nil {
 		return invite.Line{}, err
 	}
+
 	letter, err := invite.HostLetter{Key: key, Token: token}.Encode()
 	if err != nil {
 		return invite.Line{}, err

@@ -26,7 +26,7 @@ import (
 type PolicyEditor func(ctx context.Context, c *cli.Connection, options SignOptions,
 	change func(*policyfile.Editor, *policy.Document) error) error
 
-// poolFlags are those of host add --pool.
+// poolFlags holds the flags of host add --pool.
 type poolFlags struct {
 	SignOptions
 	name, names string
@@ -50,13 +50,14 @@ func (f *poolFlags) declare(cmd *cobra.Command) {
 	set.BoolVar(&f.newKey, "new-key", false, "with --pool: add another provisioning key, to replace the current one")
 }
 
-// addPool prints a line whose secret is a provisioning key of a pool. The secret is saved before the key is proposed, so
-// a repeated command prints a line for the same key, which pins the newest revision.
+// addPool prints a join code whose secret is a pool's provisioning key. The secret is saved before the key is proposed,
+// so repeating the command prints a join code for the same key, pinned to the newest revision.
 func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEditor) error {
 	name, wanted, err := flags.wantedPool()
 	if err != nil {
 		return err
 	}
+
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -65,6 +66,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		return err
 	}
 	warnOfUnusedLabels(c, wanted.Labels)
+
 	line, err := poolSecret(ctx, c, name, flags.pool.newKey)
 	if err != nil {
 		return err
@@ -73,6 +75,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 	if err != nil {
 		return err
 	}
+
 	if proposed, isProposed := proposedPool(ctx, c, line); isProposed && len(wanted.Networks) == 0 {
 		wanted.Names = cmp.Or(wanted.Names, proposed.Names)
 		wanted.Networks = proposed.Networks
@@ -81,6 +84,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 			wanted.Labels = proposed.Labels
 		}
 	}
+
 	_, wasListed := line.PoolIn(c.Policy())
 	err = edit(ctx, c, flags.pool.SignOptions, func(e *policyfile.Editor, doc *policy.Document) error {
 		return listPoolKey(e, doc, name, wanted, key)
@@ -89,17 +93,20 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		return err
 	}
 	if err != nil {
-		env.Term.Warn("%s", err) // the line does not depend on the file
+		env.Term.Warn("%s", err) // the key is already in the policy, so the join code works anyway
 	}
+
 	if _, isListed := line.PoolIn(c.Policy()); !isListed {
 		env.Term.Info("to get the join code, run this when the revision is in effect:")
 		next := "pim-ssh host add --pool " + string(name)
 		return addedJSON{Name: string(name), State: "waiting", Next: next}.print(env)
 	}
+
 	c.LearnHosts(ctx) // tells ssh about the pool's names
 	line.Pin = c.Chain().Ref().Hash
 	line.Expires = c.Policy().Expires
 	result := invited(c, string(name), line, false)
+
 	pool := c.Policy().Pools[name]
 	env.Term.Info("keep this join code secret: until you remove the key %s from the pool, anyone with it can enrol "+
 		"hosts named %s from %s", key.Fingerprint(), pool.Names, cli.List(pool.Networks))
@@ -108,13 +115,14 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 	return result.print(env)
 }
 
-// wantedPool returns the settings that were typed. The others are zero.
+// wantedPool returns the pool's name and the settings given on the command line. Other settings are left zero.
 func (flags addFlags) wantedPool() (statement.PoolName, policy.Pool, error) {
 	name, err := statement.ParsePoolName(flags.pool.name)
 	if err != nil {
 		return "", policy.Pool{}, cli.Usage(poolExample, "%v", err)
 	}
 	pool := policy.Pool{Names: policy.NamePattern(flags.pool.names), Most: flags.pool.most}
+
 	for _, typed := range flags.pool.networks {
 		network, err := netip.ParsePrefix(typed)
 		if err != nil {
@@ -123,6 +131,7 @@ func (flags addFlags) wantedPool() (statement.PoolName, policy.Pool, error) {
 		pool.Networks = append(pool.Networks, network.Masked().String())
 	}
 	pool.Networks = slices.Compact(slices.Sorted(slices.Values(pool.Networks)))
+
 	pool.Labels, err = parseLabels(flags.labels)
 	return name, pool, err
 }
@@ -145,8 +154,8 @@ func checkPool(doc *policy.Document, name statement.PoolName, wanted policy.Pool
 	return nil
 }
 
-// poolSecret returns a line with the pool's saved secret, or saves a new one. A key that the stewards have removed is
-// never proposed again, because its line may have leaked.
+// poolSecret returns a join code with the pool's saved secret, or creates and saves a new secret. A key that the
+// stewards have removed is never proposed again, because its join code may have leaked.
 func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName, wantsNew bool) (invite.Line, error) {
 	saved, err := c.SavedLines(invite.Pool)
 	if err != nil {
@@ -160,6 +169,7 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 	if err != nil {
 		return invite.Line{}, err
 	}
+
 	if old, exists := saved.Load(string(name)); exists {
 		if in, _ := old.PoolIn(c.Policy()); (in == name && !wantsNew) || !wasEverListed(c.Chain(), old) {
 			line.Secret = old.Secret
@@ -169,13 +179,13 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 	return line, saved.Save(string(name), line)
 }
 
-// proposedPool returns the line's pool in a revision that is not in effect yet, so that the command can be repeated
-// without that pool's settings.
+// proposedPool looks up the join code's pool in a revision that is not in effect yet, so that the user can repeat the
+// command without retyping the pool's settings.
 func proposedPool(ctx context.Context, c *cli.Connection, line invite.Line) (policy.Pool, bool) {
 	next := new(policy.Document)
 	if announced := c.Announced(); announced != nil {
 		next = announced.Next
-	} else if waiting, _ := c.Proposal(ctx); waiting != nil { // editing the policy reports an error
+	} else if waiting, _ := c.Proposal(ctx); waiting != nil { // any error is reported later, when the policy is edited
 		next = waiting.Next
 	}
 	name, isListed := line.PoolIn(next)
@@ -200,6 +210,7 @@ func listPoolKey(e *policyfile.Editor, doc *policy.Document, name statement.Pool
 	if !exists && len(wanted.Networks) == 0 {
 		return cli.Usage(poolExample, "a new pool requires --network, which limits where its hosts can enrol from")
 	}
+
 	if !exists {
 		var labels []string
 		for _, label := range slices.Sorted(maps.Keys(wanted.Labels)) {
@@ -212,6 +223,7 @@ func listPoolKey(e *policyfile.Editor, doc *policy.Document, name statement.Pool
 		}
 		e.Set(strconv.Itoa(cmp.Or(wanted.Most, defaultPoolSize)), "pools", string(name), "most")
 	}
+
 	if !slices.Contains(pool.Keys, key) {
 		e.Append(policyfile.Word(key), "pools", string(name), "keys")
 	}

@@ -38,6 +38,7 @@ func addressCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			if err != nil {
 				return cli.Usage(example, "%v", err)
 			}
+
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -52,31 +53,36 @@ func addressCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			})
 		},
 	}
+
 	cmd.Flags().BoolVar(&reset, "reset", false, "go back to the addresses that the host was enrolled with")
 	cmd.Flags().BoolVar(&allowUnreachable, "allow-unreachable", false, "sign an address that this computer cannot connect to")
 	flags.Add(cmd)
 	return cmd
 }
 
-// planMove returns a host's next addresses after checking them. None stands for those of its enrolment.
+// planMove checks and returns a host's new addresses. A nil result means that the host goes back to the addresses that
+// it was enrolled with.
 func planMove(ctx context.Context, c *cli.Connection, name statement.HostName, typed []string, allowUnreachable bool) ([]string, error) {
 	enrolled, err := c.HostsNamed(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	host, isEnrolled := enrolled[name]
-	if !isEnrolled && c.Policy().HostAddresses[name] == nil { // a removed host keeps its entry
+	if !isEnrolled && c.Policy().HostAddresses[name] == nil { // the policy may still list a removed host's addresses
 		return nil, noSuchHost(c, name)
 	}
+
 	addresses, err := parseAddresses(typed, host.Token.Addresses)
 	if err != nil {
 		return nil, cli.Usage("an address such as 10.0.0.7:2222", "%v", err)
 	}
+
 	wanted := statement.HostToken{Name: name, Addresses: addresses}
 	if isEnrolled && addresses == nil {
 		wanted.Addresses = summary.Body[statement.HostToken](host.Enrolment.Token).Addresses
 	}
 	warnOfSharedAddresses(c.Env, conflictingHosts(ctx, c, wanted), wanted)
+
 	if allowUnreachable {
 		return addresses, nil
 	}
@@ -98,7 +104,7 @@ func parseAddresses(typed, listed []string) (addresses []string, err error) {
 	return slices.Compact(addresses), nil
 }
 
-// addressBook has the hosts that are known by each address.
+// addressBook maps each address to the hosts that use it.
 type addressBook map[string][]statement.HostName
 
 func (b addressBook) add(name statement.HostName, addresses []string) {
@@ -110,7 +116,7 @@ func (b addressBook) add(name statement.HostName, addresses []string) {
 	}
 }
 
-// warnOfShared names each of the addresses that several hosts have.
+// warnOfShared warns about each of the given addresses that more than one host in b uses.
 func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	for _, address := range slices.Sorted(maps.Keys(addresses)) {
 		if names := b[address]; len(names) > 1 {
@@ -120,8 +126,8 @@ func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	}
 }
 
-// conflictingHosts returns, for a warning, at least the enrolled hosts that have the name or an address of some tokens. It
-// verifies nothing, and returns none if brokers fail.
+// conflictingHosts returns the enrolled hosts that share a name or an address with any of the tokens, and possibly
+// other hosts too. The result is unverified, so use it only for warnings. It is empty if the brokers cannot be queried.
 func conflictingHosts(ctx context.Context, c *cli.Connection, tokens ...statement.HostToken) []api.HostView {
 	brokers, err := c.API(ctx)
 	if err != nil {
@@ -134,7 +140,8 @@ func conflictingHosts(ctx context.Context, c *cli.Connection, tokens ...statemen
 	return shownHosts(ctx, brokers, filter)
 }
 
-// shownHosts returns at least the hosts that match a filter, unverified, and none if brokers fail.
+// shownHosts returns the unverified hosts that match a filter, or all hosts if the brokers do not support searching. It
+// returns no hosts on error.
 func shownHosts(ctx context.Context, brokers *api.Client, filter api.HostFilter) []api.HostView {
 	found, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter})
 	if !errors.Is(err, api.ErrCannotSearch) {
@@ -144,7 +151,7 @@ func shownHosts(ctx context.Context, brokers *api.Client, filter api.HostFilter)
 	return all.Hosts
 }
 
-// warnOfSharedAddresses names the addresses that new tokens share with each other or with enrolled hosts.
+// warnOfSharedAddresses warns about addresses that new tokens share with each other or with enrolled hosts.
 func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...statement.HostToken) {
 	all := addressBook{}
 	added := addressBook{}
@@ -158,7 +165,7 @@ func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...stat
 	all.warnOfShared(env, added)
 }
 
-// warnOfListedAddresses names the addresses that listed hosts share with any host that was fetched.
+// warnOfListedAddresses warns if a host in listed shares an address with another host in enrolled.
 func warnOfListedAddresses(env *cli.Env, enrolled, listed []Host) {
 	addressesOf(enrolled).warnOfShared(env, addressesOf(listed))
 }

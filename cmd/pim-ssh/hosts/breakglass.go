@@ -18,16 +18,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Entry says that somebody entered a host by break-glass or at its console, and that nobody has reviewed it yet.
+// Entry is a break-glass or console session on a host that nobody has reviewed yet.
 type Entry struct {
 	view       api.EntryView
 	entered    statement.Report
-	left       statement.Report // the zero report while somebody is in
-	unverified error            // why it is not known to be this host's report; nil: the enrolled host signed it
-	drill      *drill           // not nil: this stands for all entries of a drill, and has the fields of the first
+	left       statement.Report // the logout report; zero while the session is open
+	unverified error            // why the host's signature could not be verified; nil if it was
+	drill      *drill           // if set, this Entry represents a whole drill, and the other fields describe the drill's first session
 }
 
-// entryJSON is an entry as `inbox`, `status` and `show` print it.
+// entryJSON is the JSON form of an Entry in `inbox`, `status` and `show`.
 type entryJSON struct {
 	Entry      string                `json:"entry"` // e-N@HOST
 	Host       statement.HostName    `json:"host"`
@@ -35,14 +35,15 @@ type entryJSON struct {
 	At         statement.Time        `json:"at"`
 	Custodians []statement.Custodian `json:"custodians,omitempty"`
 	Over       statement.Time        `json:"over,omitzero"`
-	Items      []string              `json:"told"`              // as the host signed it
-	Recordings []string              `json:"recordings"`        // of sudo: PATH: SHA-256
-	More       int                   `json:"more,omitzero"`     // later ones that brokers do not keep apart
-	Signed     bool                  `json:"signed"`            // by the machine that is enrolled as that host
-	Entries    []string              `json:"entries,omitempty"` // of a drill; Entry is then d-N, and the other fields are of the first
+	Items      []string              `json:"told"`          // the details from the host's signed report
+	Recordings []string              `json:"recordings"`    // sudo recordings, each as "PATH: SHA-256"
+	More       int                   `json:"more,omitzero"` // number of later sessions that brokers do not list separately
+	Signed     bool                  `json:"signed"`        // whether the machine now enrolled as Host signed the report
+	// A drill's session IDs; Entry is then d-N, and the other fields describe the first session.
+	Entries []string `json:"entries,omitempty"`
 }
 
-// ID returns the id of the entry.
+// ID returns the ID of the session (e-N@HOST) or drill (d-N).
 func (e Entry) ID() string {
 	if e.drill != nil {
 		return e.view.Drill
@@ -50,7 +51,8 @@ func (e Entry) ID() string {
 	return summary.EntryID(e.entered.Session, e.entered.Host)
 }
 
-// enteredBy names the custodians, root at a console, or what is missing.
+// enteredBy returns who logged in: the custodians, or the account at the console. For a report that sessions may have
+// been missed, it returns the host's explanation.
 func enteredBy(r statement.Report) string {
 	var names []string
 	for _, custodian := range r.Custodians() {
@@ -65,7 +67,7 @@ func enteredBy(r statement.Report) string {
 	return strings.Join(r.Items, "; ")
 }
 
-// credentials returns what somebody entered with: custodians' keys, or a terminal.
+// credentials returns how the user logged in: the custodians' keys, or the console's terminal.
 func (e Entry) credentials() []string {
 	var lines []string
 	for _, item := range e.entered.Items {
@@ -74,7 +76,7 @@ func (e Entry) credentials() []string {
 	return lines
 }
 
-// JSON returns the entry as commands print it with -o json.
+// JSON returns the session as commands print it with -o json.
 func (e Entry) JSON() any {
 	out := entryJSON{
 		Entry: e.ID(), Host: e.entered.Host, How: summary.EntryKind(e.entered), At: e.view.At, Over: e.left.At,
@@ -93,18 +95,20 @@ func (e Entry) JSON() any {
 	return out
 }
 
-// Entries returns the entries that nobody has reviewed yet, with one for each drill. It warns of the invalid ones.
+// Entries returns the unreviewed break-glass and console sessions, with the sessions of each drill combined into one
+// Entry. It warns about invalid reports and counts them.
 func Entries(ctx context.Context, c *cli.Connection) (all []Entry, invalid int, err error) {
 	all, invalid, err = singleEntries(ctx, c)
 	return foldDrills(all, c.Clock()), invalid, err
 }
 
-// singleEntries returns the entries that nobody has reviewed yet. Brokers show them only to people who oversee hosts;
-// brokers of 0.1.0 know none.
+// singleEntries returns the unreviewed sessions without combining drills. Brokers show them only to operators, auditors
+// and stewards, and brokers of version 0.1.0 do not track them.
 func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid int, err error) {
 	if !c.Oversees() {
 		return nil, 0, nil
 	}
+
 	views, err := cli.Read(ctx, c, (*api.Client).Entries)
 	if broker.KindOf(err) == broker.Missing {
 		return nil, 0, nil
@@ -112,6 +116,7 @@ func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid
 	if err != nil || len(views) == 0 {
 		return nil, 0, err
 	}
+
 	var names []statement.HostName
 	for _, view := range views {
 		names = append(names, view.Host)
@@ -120,6 +125,7 @@ func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid
 	if err != nil {
 		return nil, 0, err
 	}
+
 	for _, view := range views {
 		one, err := verifyEntry(c, view, hosts)
 		if err != nil {
@@ -131,7 +137,8 @@ func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid
 	return all, len(views) - len(all), nil
 }
 
-// EntriesOrWarn is Entries for a list of something else, which is useful without them.
+// EntriesOrWarn is like Entries, but turns an error into a warning. It is for commands whose main output is useful
+// without the sessions.
 func EntriesOrWarn(ctx context.Context, c *cli.Connection) []Entry {
 	all, _, err := Entries(ctx, c)
 	if err != nil && ctx.Err() == nil {
@@ -140,8 +147,8 @@ func EntriesOrWarn(ctx context.Context, c *cli.Connection) []Entry {
 	return all
 }
 
-// verifyEntry reads what a host signed. Once a host was removed or installed anew, nobody can verify any more who
-// signed it.
+// verifyEntry decodes and verifies a session's login and logout reports. If the host has since been removed or
+// reinstalled, its signature cannot be checked, and the Entry is marked as unverified.
 func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.HostName]client.Host) (Entry, error) {
 	opened, err := statement.Open(view.Report)
 	if err != nil {
@@ -151,11 +158,13 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	if !is || report.What != statement.HostEntered || report.Host != view.Host {
 		return Entry{}, errors.New("the report does not describe a session on that host")
 	}
+
 	e := Entry{view: view, entered: report}
 	_, e.unverified = hosts[report.Host].Report(&view.Report, statement.HostEntered)
 	if view.Left == nil {
 		return e, nil
 	}
+
 	signedLeft, err := statement.Open(*view.Left)
 	if err != nil {
 		return Entry{}, err
@@ -169,7 +178,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	return e, nil
 }
 
-// text describes the entry in one line.
+// text describes the session in one line.
 func (e Entry) text(now statement.Time) string {
 	when := cli.Ago(e.view.At, now)
 	if e.drill != nil {
@@ -186,10 +195,10 @@ func (e Entry) text(now statement.Time) string {
 	return fmt.Sprintf("%s may have missed a break-glass or console session (%s)", e.entered.Host, enteredBy(e.entered))
 }
 
-// maxWarned is how many entries WarnOfEntries names.
+// maxWarned is the maximum number of sessions that WarnOfEntries lists individually.
 const maxWarned = 5
 
-// newestFirst sorts entries: first where somebody is still in, and the newest before older ones.
+// newestFirst returns the sessions sorted with open ones first, and then from newest to oldest.
 func newestFirst(all []Entry) []Entry {
 	return slices.SortedStableFunc(slices.Values(all), func(a, b Entry) int {
 		if in := a.left.At == 0; in != (b.left.At == 0) {
@@ -202,7 +211,7 @@ func newestFirst(all []Entry) []Entry {
 	})
 }
 
-// WarnOfEntries names the entries that wait for a review, below a list of something else.
+// WarnOfEntries warns about sessions that are waiting for review. Commands call it after their main output.
 func WarnOfEntries(c *cli.Connection, all []Entry) {
 	for i, e := range newestFirst(all) {
 		if i == maxWarned {
@@ -213,7 +222,8 @@ func WarnOfEntries(c *cli.Connection, all []Entry) {
 	}
 }
 
-// Key tells the entry from all others. Two machines that had one name may both have an entry with the same id.
+// Key identifies the session uniquely. ID does not, because two machines that used the same host name can each have a
+// session with the same ID.
 func (e Entry) Key() string {
 	if e.drill != nil {
 		return e.ID()
@@ -221,7 +231,7 @@ func (e Entry) Key() string {
 	return e.view.Report.Hash().String()
 }
 
-// InboxRow returns the entry's line in an inbox.
+// InboxRow returns the session's row in the inbox table.
 func (e Entry) InboxRow(now statement.Time) []string {
 	if e.drill != nil {
 		return []string{e.ID(), enteredBy(e.entered), "drill" + cli.Unverified, cli.Count(len(e.drill.hosts()), "host"), "review",
@@ -241,12 +251,12 @@ func (e Entry) IsOpen(doc *policy.Document, now statement.Time) bool {
 	return !hasEnded && now < e.view.At.Add(fsm.LongestEntry(doc))
 }
 
-// MayReview reports whether a person may review the entry.
+// MayReview reports whether a user may review the session.
 func (e Entry) MayReview(doc *policy.Document, person statement.Person) bool {
 	return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: e.custodians()}, person)
 }
 
-// custodians returns the names of those who entered, sorted.
+// custodians returns the sorted names of the custodians who logged in.
 func (e Entry) custodians() []string {
 	var names []string
 	for _, custodian := range e.entered.Custodians() {
@@ -256,7 +266,7 @@ func (e Entry) custodians() []string {
 	return names
 }
 
-// entriesAt returns the ids of the entries to one host.
+// entriesAt returns the IDs of the sessions on one host, including sessions that belong to drills.
 func entriesAt(all []Entry, host statement.HostName) []string {
 	var ids []string
 	for _, e := range all {
@@ -269,7 +279,7 @@ func entriesAt(all []Entry, host statement.HostName) []string {
 	return ids
 }
 
-// entriesOnHosts returns the entries and drills that concern one of the hosts.
+// entriesOnHosts returns the sessions and drills that involve any of the hosts.
 func entriesOnHosts(all []Entry, hosts []Host) []Entry {
 	return slices.DeleteFunc(slices.Clone(all), func(e Entry) bool {
 		return !slices.ContainsFunc(hosts, func(h Host) bool { return len(h.Entries) > 0 && len(entriesAt([]Entry{e}, h.Name)) > 0 })

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Card shows the entry in full.
+// Card returns a card with all details of the session.
 func (e Entry) Card(env *cli.Env) term.Card {
 	if e.drill != nil {
 		return e.drillCard(env)
@@ -29,10 +29,12 @@ func (e Entry) Card(env *cli.Env) term.Card {
 	case summary.EntryKind(e.entered) == summary.ByGap:
 		over = nil
 	}
+
 	signed := []string{"the host " + string(e.entered.Host)}
 	if e.unverified != nil {
 		signed = []string{"a machine that is not currently enrolled as " + string(e.entered.Host) + cli.Unverified}
 	}
+
 	fields := []term.Field{
 		term.NewField("host", string(e.entered.Host)),
 		term.NewField("how", summary.EntryKind(e.entered)),
@@ -50,7 +52,8 @@ func (e Entry) Card(env *cli.Env) term.Card {
 	return term.Card{Title: "session " + e.ID(), Fields: fields}
 }
 
-// plainPath needs no quotes in a shell. The host chose the path, and somebody will type it as root.
+// plainPath matches paths that need no quoting in a shell. The host chooses the path and a user will paste it into a
+// root shell, so no other path is safe to suggest.
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9_./-]+$`)
 
 // replays returns the commands that show the recordings.
@@ -65,13 +68,14 @@ func (e Entry) replays() []string {
 	return lines
 }
 
-// findEntry finds a drill by d-N, and an entry by e-N@HOST, or by e-N where only one host has such an entry. Where two machines that had
-// one name both have it, it returns the older one.
+// findEntry finds a drill by d-N, or a session by e-N@HOST. A plain e-N works if only one host has that session. If two
+// machines that used the same host name both have it, the older session is returned.
 func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error) {
 	if err := c.RequireOversight(cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards can "+
 		"see break-glass and console sessions", id)); err != nil {
 		return Entry{}, err
 	}
+
 	all, _, err := singleEntries(ctx, c)
 	if err != nil {
 		return Entry{}, err
@@ -79,12 +83,14 @@ func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error)
 	if strings.HasPrefix(id, "d-") {
 		all = foldDrills(all, c.Clock())
 	}
+
 	var found []Entry
 	for _, e := range all {
 		if e.ID() == id || e.entered.Session == id {
 			found = append(found, e)
 		}
 	}
+
 	switch {
 	case len(found) == 0:
 		return Entry{}, cli.Missing("pim-ssh inbox", "no break-glass or console session %s is waiting for review", id)
@@ -95,7 +101,7 @@ func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error)
 	return found[0], nil
 }
 
-// ShowEntry prints one entry in full.
+// ShowEntry prints the details of a break-glass or console session.
 func ShowEntry(ctx context.Context, c *cli.Connection, id string) error {
 	e, err := findEntry(ctx, c, id)
 	if err != nil {
@@ -108,14 +114,14 @@ func ShowEntry(ctx context.Context, c *cli.Connection, id string) error {
 	return nil
 }
 
-// entryReviewedJSON is what `review -o json` prints of an entry.
+// entryReviewedJSON is what `review -o json` prints for a break-glass or console session.
 type entryReviewedJSON struct {
 	Entry string `json:"entry"`
 	Index uint64 `json:"index"`
 }
 
-// ReviewEntry signs what the person found about an entry. The statement names the entry by the hash of the host's
-// report.
+// ReviewEntry shows a break-glass or console session, and signs the user's review of it. The review identifies the
+// session by the hash of the host's report.
 func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason string) error {
 	e, err := findEntry(ctx, c, id)
 	if err != nil {
@@ -128,7 +134,7 @@ func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason string) erro
 	return e.Review(ctx, c, reason)
 }
 
-// Review is ReviewEntry for an entry that the person has seen.
+// Review signs and submits the review of a session that has already been shown to the user.
 func (e Entry) Review(ctx context.Context, c *cli.Connection, reason string) (err error) {
 	var answer api.Answer
 	for _, review := range e.reviews() {
@@ -140,6 +146,7 @@ func (e Entry) Review(ctx context.Context, c *cli.Connection, reason string) (er
 			return err
 		}
 	}
+
 	if c.JSON() {
 		return c.Term.JSON(entryReviewedJSON{Entry: e.ID(), Index: answer.Index})
 	}

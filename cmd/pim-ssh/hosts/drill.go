@@ -10,17 +10,18 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// drill is the entries that are reviewed as one. That they were announced is the brokers' word; who entered, and for
-// how long, is signed by each host. That cannot be verified once the host is gone, and the card then says so.
+// drill is a group of break-glass sessions that are reviewed together. Only the brokers report that it was announced as
+// a drill. Each host signs who logged in and for how long. Those signatures cannot be verified once a host is removed,
+// and the card then says so.
 type drill struct {
-	entries []Entry  // in the order of the record
-	others  []uint64 // the indexes of all other entries that wait
+	entries []Entry  // in audit log order
+	others  []uint64 // audit log indexes of the unreviewed sessions outside this drill
 }
 
-// longestDrillLogin is more than pim-ssh breakglass drill stays on a host.
+// longestDrillLogin is an upper bound on how long pim-ssh breakglass drill stays logged in to a host.
 const longestDrillLogin statement.Seconds = 5 * 60
 
-// lasted returns how long somebody was in, or has been so far.
+// lasted returns the session's duration, up to now if it is still open.
 func (e Entry) lasted(now statement.Time) statement.Seconds {
 	if e.left.At != 0 {
 		now = e.left.At
@@ -28,7 +29,8 @@ func (e Entry) lasted(now statement.Time) statement.Seconds {
 	return now.Sub(e.entered.At)
 }
 
-// foldDrills replaces the entries of each drill by one. An entry that does not look like a drill's stays by itself.
+// foldDrills combines the sessions of each drill into one Entry. A session that does not look like part of its drill,
+// for example because it lasted too long, stays separate.
 func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
 	drills := map[string]*drill{}
 	for _, e := range all {
@@ -47,6 +49,7 @@ func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
 			folded = append(folded, e)
 		}
 	}
+
 	for _, d := range drills {
 		for _, e := range all {
 			if !slices.ContainsFunc(d.entries, func(own Entry) bool { return own.view.Index == e.view.Index }) {
@@ -91,6 +94,7 @@ func (e Entry) drillCard(env *cli.Env) term.Card {
 			longest = one
 		}
 	}
+
 	logins := []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(entries), e.ID())}
 	if ids := e.drill.unverified(); len(ids) > 0 {
 		logins = append(logins, "except these, which no enrolled machine has signed"+cli.Unverified+": "+summary.Some(ids, ", "))
@@ -107,8 +111,8 @@ func (e Entry) drillCard(env *cli.Env) term.Card {
 	}}
 }
 
-// reviews returns the statements that close an entry or a drill, without head and reason. A drill needs more than one
-// only beyond the limits of a span.
+// reviews returns the review statements for a session or a drill. The caller fills in Head and Reason. A drill needs
+// several statements only if it exceeds the size limits of an EntrySpan.
 func (e Entry) reviews() []statement.Review {
 	if e.drill == nil {
 		return []statement.Review{{Entry: e.view.Report.Hash()}}
@@ -132,7 +136,7 @@ func (e Entry) reviews() []statement.Review {
 	return all
 }
 
-// Sum names the reports that a review would close now. Those of a drill can become more.
+// Sum returns a hash of the reports that a review would cover now. It changes when a drill gains another session.
 func (e Entry) Sum() statement.Hash {
 	var sums []statement.Hash
 	for _, review := range e.reviews() {

@@ -16,7 +16,7 @@ import (
 // stateFilter is a value of host list --state.
 type stateFilter struct {
 	name    string
-	public  bool // every user can see it, and not only operators, auditors and stewards
+	public  bool // any user can see this state, not only operators, auditors and stewards
 	matches func(Host) bool
 }
 
@@ -55,6 +55,7 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 			return f, cli.Usage("pim-ssh host list --label "+pattern, "%q is a label, not a host name", pattern)
 		}
 	}
+
 	for _, pattern := range splitAtCommas(patterns) {
 		pattern = strings.ReplaceAll(pattern, "[!", "[^") // path.Match knows only this way to negate
 		if _, err := path.Match(pattern, ""); err != nil {
@@ -62,6 +63,7 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 		}
 		f.patterns = append(f.patterns, strings.ToLower(pattern))
 	}
+
 	for _, name := range states {
 		at := slices.Index(stateNames(), name)
 		if at < 0 {
@@ -70,6 +72,7 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 		}
 		f.states = append(f.states, stateFilters[at])
 	}
+
 	f.labels, err = parseLabels(labels)
 	return f, err
 }
@@ -82,10 +85,11 @@ func splitAtCommas(arguments []string) (patterns []string) {
 	return patterns
 }
 
-// explainUnknownLabels names the label keys that no host has, each with the nearest one that exists.
+// explainUnknownLabels tells the user which of the filter's label keys no host has, and suggests a similar key.
 func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 	known := map[string]bool{}
-	for _, prefix := range append(slices.Collect(maps.Keys(f.labels)), "") { // the list of all labels may be cut
+	// Query each key too, since the full list may be truncated.
+	for _, prefix := range append(slices.Collect(maps.Keys(f.labels)), "") {
 		for _, label := range completeLabels(ctx, c, prefix) {
 			key, _, _ := strings.Cut(label, "=")
 			known[key] = true
@@ -98,7 +102,8 @@ func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 	}
 }
 
-// explainUnmatchedPatterns keeps a mistyped name from going unnoticed beside a correct one.
+// explainUnmatchedPatterns reports each pattern that matches no host, so that a typo is noticed even when other
+// patterns match.
 func (f filter) explainUnmatchedPatterns(c *cli.Connection, hosts []Host) {
 	for _, pattern := range f.patterns {
 		if pattern != "" && !slices.ContainsFunc(hosts, func(h Host) bool { return h.isNamedBy(pattern) }) {
@@ -121,7 +126,8 @@ func (f filter) forBrokers() api.HostFilter {
 
 func (f filter) isEmpty() bool { return len(f.patterns)+len(f.labels)+len(f.states) == 0 }
 
-// checkVisible refuses a state that the brokers do not show to this user. Every host would seem to lack it.
+// checkVisible refuses to filter by a state that the brokers hide from this user, because the result would be
+// misleading.
 func (f filter) checkVisible(c *cli.Connection) error {
 	for _, state := range f.states {
 		if !state.public && !c.Oversees() {

@@ -27,7 +27,7 @@ type Relabel func(*policy.Document) (*policy.Document, error)
 // the brokers.
 type Proposer func(context.Context, *cli.Connection, SignOptions, Relabel) error
 
-// labelFlags are those of host label.
+// labelFlags holds the flags of host label.
 type labelFlags struct {
 	SignOptions
 	having, remove []string
@@ -62,6 +62,7 @@ func labelCommand(env *cli.Env, propose Proposer) *cobra.Command {
 			return label(cmd.Context(), c, change, flags, propose)
 		},
 	}
+
 	set := cmd.Flags()
 	set.StringArrayVar(&flags.having, "label", nil, "change only the hosts that now have the label `KEY=VALUE`")
 	set.StringSliceVar(&flags.remove, "remove", nil, "remove the label with this `KEY`")
@@ -98,12 +99,14 @@ func parseLabelChange(args []string, flags labelFlags) (change labelChange, err 
 			change.set[key] = value
 		}
 	}
+
 	if err := statement.CheckLabels(change.set); err != nil {
 		return change, cli.Usage(labelExample, "%v", err)
 	}
 	if change.hosts, err = parseFilter(patterns, flags.having, nil); err != nil {
 		return change, err
 	}
+
 	switch edits := len(change.set) + len(change.remove); {
 	case change.hosts.isEmpty():
 		return change, cli.Usage(labelExample, "no host is given: name hosts, or select them with --label KEY=VALUE")
@@ -132,6 +135,7 @@ func label(ctx context.Context, c *cli.Connection, change labelChange, flags lab
 		return cli.Denied("ask one of these stewards to run this command: "+cli.List(doc.Stewards.People),
 			"%s is not a steward: labels decide who gets access, so only stewards can change them", c.Person())
 	}
+
 	warnOfUnusedLabels(c, change.set)
 	if !flags.dryRun {
 		return propose(ctx, c, flags.SignOptions, func(current *policy.Document) (*policy.Document, error) {
@@ -153,7 +157,7 @@ func label(ctx context.Context, c *cli.Connection, change labelChange, flags lab
 	return nil
 }
 
-// relabel returns the policy with the change. If that is the same policy, it says so and returns nil.
+// relabel returns the policy with the change applied. If nothing would change, it tells the user and returns nil.
 func (change labelChange) relabel(ctx context.Context, c *cli.Connection, doc *policy.Document) (*policy.Document, error) {
 	enrolled, err := c.Hosts(ctx)
 	if err != nil {
@@ -163,6 +167,7 @@ func (change labelChange) relabel(ctx context.Context, c *cli.Connection, doc *p
 	if err != nil {
 		return nil, err
 	}
+
 	next, isChanged, err := change.apply(doc, selected)
 	switch {
 	case err != nil:
@@ -176,7 +181,8 @@ func (change labelChange) relabel(ctx context.Context, c *cli.Connection, doc *p
 	return nil, nil
 }
 
-// selectHosts returns the hosts to change. Every name and pattern must match one, so that a typo is not overlooked.
+// selectHosts returns the hosts to change. Every name and pattern must match at least one host, so that a typo is not
+// overlooked.
 func (change labelChange) selectHosts(ctx context.Context, c *cli.Connection,
 	enrolled map[statement.HostName]client.Host) ([]Host, error) {
 	var all []Host
@@ -188,11 +194,13 @@ func (change labelChange) selectHosts(ctx context.Context, c *cli.Connection,
 			all = append(all, Host{Name: name, Labels: labels})
 		}
 	}
+
 	for _, pattern := range change.hosts.patterns {
 		if err := checkPattern(c.Policy(), pattern, all); err != nil {
 			return nil, err
 		}
 	}
+
 	var selected []Host
 	var inPools []statement.HostName
 	for _, host := range all {
@@ -205,6 +213,7 @@ func (change labelChange) selectHosts(ctx context.Context, c *cli.Connection,
 			selected = append(selected, host)
 		}
 	}
+
 	switch {
 	case len(selected) == 0 && len(inPools) > 0:
 		return nil, cli.Invalid(editPool, "only hosts of pools match (%s), and they have their pool's labels",
@@ -226,6 +235,7 @@ func checkPattern(doc *policy.Document, pattern string, all []Host) error {
 	if pool, inPool := doc.PoolOf(pattern); inPool && isName {
 		return cli.Invalid(editPool, "%s belongs to pool %s, whose hosts all have the pool's labels", pattern, pool)
 	}
+
 	var names []string
 	for _, host := range all {
 		if host.isNamedBy(pattern) {
@@ -233,6 +243,7 @@ func checkPattern(doc *policy.Document, pattern string, all []Host) error {
 		}
 		names = append(names, string(host.Name))
 	}
+
 	if isName {
 		return cli.Missing("pim-ssh host list", "no such host: %s%s", pattern, cli.DidYouMean(pattern, names))
 	}
@@ -260,12 +271,14 @@ func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy
 			isChanged = true
 		}
 	}
+
 	for _, key := range change.remove {
 		if _, exists := keys[key]; !exists {
 			return next, false, cli.Missing("pim-ssh host list", "none of these hosts has a label named %s%s", key,
 				cli.DidYouMean(key, slices.Sorted(maps.Keys(keys))))
 		}
 	}
+
 	next = *doc
 	next.HostLabels = nil
 	next.Pins = nil // the pins of earlier revisions stay in force

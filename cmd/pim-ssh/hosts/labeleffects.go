@@ -23,8 +23,8 @@ import (
 type LabelEffects struct {
 	Labels   []string `json:"labels,omitempty"`
 	Access   []string `json:"access,omitempty"`   // who can request which role
-	Grants   []string `json:"grants,omitempty"`   // that are running or scheduled
-	Accounts []string `json:"accounts,omitempty"` // that require a grant, or a listed key
+	Grants   []string `json:"grants,omitempty"`   // effects on running and scheduled grants
+	Accounts []string `json:"accounts,omitempty"` // accounts that start or stop requiring a grant or a listed key
 	Notes    []string `json:"notes,omitempty"`
 }
 
@@ -37,12 +37,14 @@ func (e LabelEffects) Fields() []term.Field {
 // relabelled is a host before and after a revision that changes its labels.
 type relabelled struct{ before, after broker.Host }
 
-// ReadLabelEffects returns the effects of replacing one revision with the next; none if no host gets other labels. What
-// it cannot read becomes a note, because stewards must be able to sign without brokers. c is nil if none can be asked.
+// ReadLabelEffects returns the effects of the label changes between two revisions, if there are any. A failure to read
+// from the brokers becomes a note instead of an error, because stewards must be able to sign without brokers. c is nil
+// if no broker can be contacted.
 func ReadLabelEffects(ctx context.Context, c *cli.Connection, before, next *policy.Document) (e LabelEffects) {
 	if len(before.People) == 0 || !ChangesLabels(before, next) {
 		return e
 	}
+
 	const unknown = "cannot show who gains or loses access through the new labels: "
 	if c == nil {
 		return LabelEffects{Notes: []string{unknown + "no broker was contacted"}}
@@ -51,6 +53,7 @@ func ReadLabelEffects(ctx context.Context, c *cli.Connection, before, next *poli
 	if err != nil {
 		return LabelEffects{Notes: []string{unknown + err.Error()}}
 	}
+
 	var hosts []relabelled
 	var labels, accounts, notes hostsByLine
 	absent := next.LabelsByHost()
@@ -64,6 +67,7 @@ func ReadLabelEffects(ctx context.Context, c *cli.Connection, before, next *poli
 		if maps.Equal(h.before.Labels, h.after.Labels) {
 			continue
 		}
+
 		hosts = append(hosts, h)
 		labels.add(host.Name, "", ": "+describeLabelChange(h.before.Labels, h.after.Labels))
 		h.addAccounts(&accounts, before, next)
@@ -71,11 +75,13 @@ func ReadLabelEffects(ctx context.Context, c *cli.Connection, before, next *poli
 			notes.add(host.Name, "offline hosts keep their old labels and sessions until they reconnect: ", "")
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(absent)) {
 		if old, wasListed := before.ListedLabels(name); !wasListed || !maps.Equal(old, absent[name]) {
 			notes.add(name, "the effects are unknown for hosts that the brokers do not list: ", "")
 		}
 	}
+
 	e = LabelEffects{Labels: labels.lines(), Accounts: accounts.lines(), Notes: notes.lines()}
 	if len(hosts) > 0 {
 		e.Access = accessEffects(hosts, before, next, c.Clock())
@@ -94,7 +100,8 @@ func ChangesLabels(before, next *policy.Document) bool {
 	return !maps.EqualFunc(before.LabelsByHost(), next.LabelsByHost(), maps.Equal)
 }
 
-// describeLabelChange leaves out the labels that stay, so that hosts with the same change share a line.
+// describeLabelChange lists the added, changed and removed labels. It omits unchanged labels, so that hosts with the
+// same change share a line.
 func describeLabelChange(before, after map[string]string) string {
 	var parts []string
 	for _, key := range slices.Sorted(maps.Keys(after)) {
@@ -114,7 +121,7 @@ func describeLabelChange(before, after map[string]string) string {
 
 func labelsOrNone(labels map[string]string) string { return cmp.Or(cli.Labels(labels), "none") }
 
-// addAccounts adds what changes for logins without a grant, once the host enforces the policy.
+// addAccounts describes how the new labels affect logins without a grant, once the host enforces the policy.
 func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) {
 	name := h.after.Name
 	old := before.GrantOnlyAccounts(name, h.before.Labels)
@@ -125,6 +132,7 @@ func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) 
 	for _, account := range cli.Without(old, now...) {
 		to.add(name, string(account)+" is no longer grant-only on ", ": any keys and password that it has work without a grant")
 	}
+
 	onlyListed := func(doc *policy.Document, host broker.Host) bool {
 		return doc.ListedKeysOnly != nil && doc.ListedKeysOnly.Hosts.Selects(host.Name, host.Labels)
 	}
@@ -137,14 +145,17 @@ func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) 
 	}
 }
 
-// accessEffects says who can request which role on the hosts that they could not request before, and the reverse.
+// accessEffects describes who gains or loses the right to request each role on the hosts.
 func accessEffects(hosts []relabelled, before, next *policy.Document, now statement.Time) []string {
 	roles := map[statement.RoleName]policy.Role{}
 	maps.Copy(roles, before.Roles)
 	maps.Copy(roles, next.Roles)
+
 	var gains, losses hostsByLine
 	for _, role := range slices.Sorted(maps.Keys(roles)) {
-		var last [2][]policy.Name // most hosts are like the one before them, and expanding groups takes time
+		// Expanding groups is slow, so the previous host's result is reused if the same names are eligible, as they
+		// usually are.
+		var last [2][]policy.Name
 		var gained, lost string
 		for i, h := range hosts {
 			names := [2][]policy.Name{eligibleOn(before.Roles[role], h.before, now), eligibleOn(next.Roles[role], h.after, now)}
@@ -163,6 +174,7 @@ func accessEffects(hosts []relabelled, before, next *policy.Document, now statem
 			}
 		}
 	}
+
 	if lines := append(gains.lines(), losses.lines()...); len(lines) > 0 {
 		return lines
 	}
@@ -213,6 +225,7 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 	if err != nil {
 		return []string{unknown + err.Error()}
 	}
+
 	var changed hostsByLine
 	now := c.Clock()
 	for _, view := range views {
@@ -224,6 +237,7 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 			lines = append(lines, fmt.Sprintf("cannot verify %s, so it may end too", cli.ShortID(view.ID)))
 			continue
 		}
+
 		grant := *r.Grant
 		later := *r.Grant
 		later.Reach = next.Roles[grant.Role].Hosts
@@ -242,6 +256,7 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 			}
 		}
 	}
+
 	lines = append(changed.lines(), lines...)
 	if len(lines) > 0 {
 		return lines
@@ -249,7 +264,8 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 	return []string{"no running grant is affected by the labels"}
 }
 
-// untilOn returns when a grant ends on a host, by the host's own rule; zero if it does not cover the host.
+// untilOn returns when a grant ends on a host, computed as the host does. It returns zero if the grant does not cover
+// the host.
 func untilOn(g broker.Grant, host broker.Host) statement.Time {
 	if hostverify.CheckHost(g, host) != nil {
 		return 0
@@ -257,7 +273,8 @@ func untilOn(g broker.Grant, host broker.Host) statement.Time {
 	return g.On(host).Until
 }
 
-// hostsByLine collects sentences, each with the hosts that it is true for, in the order in which they first came.
+// hostsByLine groups hosts by the sentence that applies to them. Sentences keep the order in which they were first
+// added.
 type hostsByLine struct {
 	order []sentence
 	hosts map[sentence][]statement.HostName

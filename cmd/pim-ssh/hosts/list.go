@@ -18,47 +18,49 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Host is one line of `host list -o json`. What a host reports of itself is for operators, auditors and stewards, and
-// left out for others.
+// Host is one line of `host list -o json`. The fields that a host reports about itself are filled in only for
+// operators, auditors and stewards.
 type Host struct {
 	Name       statement.HostName `json:"name"`
 	Labels     map[string]string  `json:"labels"`
 	Addresses  []string           `json:"addresses"`
-	Operator   statement.Person   `json:"operator"` // who signed its token; nobody in a pool
+	Operator   statement.Person   `json:"operator"` // who signed the host's token; empty for a pool host
 	Pool       statement.PoolName `json:"pool,omitzero"`
 	EnrolledAt statement.Time     `json:"enrolled_at"`
 	HostKeys   []statement.Key    `json:"host_keys"`
-	Fresh      bool               `json:"fresh"` // a broker saw it within freshFor, and it is not silent
+	Fresh      bool               `json:"fresh"` // a broker saw the host within freshFor, and it is responding
 	LastSeen   statement.Time     `json:"last_seen,omitzero"`
 	Mode       statement.Mode     `json:"mode,omitzero"`
 	Version    string             `json:"version,omitzero"`
-	// the newest version of policy documents that it can read; 0: not known
+	// PolicyVersion is the newest policy version that the host can read, or 0 if unknown.
 	PolicyVersion int `json:"policy_version,omitzero"`
-	// it has no finding and refuses nothing. If it only observes, it is ready to enforce
+	// Ready is true if the host has no findings and refuses nothing. In observe mode, it means ready to enforce.
 	Ready *bool `json:"ready,omitempty"`
-	// it would start a grant now, of every role that reaches it
+	// Granting is true if the host would now start a grant for any role that selects it.
 	Granting *bool `json:"granting,omitempty"`
-	Checking bool  `json:"checking,omitzero"` // its doctor has not looked in this mode yet, or it is applying a revision
-	// why it would refuse a grant, with the cure
+	// Checking is true until the host's doctor has run in the current mode, and while the host applies a revision.
+	Checking bool `json:"checking,omitzero"`
+	// Refusals are the findings that would make the host refuse a grant, each with its fix.
 	Refusals   []hoststate.Finding `json:"refusals,omitempty"`
 	ReportedAt statement.Time      `json:"reported_at,omitzero"`
 	Count      int                 `json:"finding_count,omitzero"`
-	Findings   []string            `json:"findings,omitempty"` // of `host show` alone
-	// until then the brokers refuse most of its reports, because it has reached its daily ceiling
+	Findings   []string            `json:"findings,omitempty"` // set only by `host show`
+	// CeilingUntil is set if the host has reached its daily report limit. Brokers refuse most of its reports until
+	// then.
 	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
-	// by break-glass or at the console, that nobody has reviewed
+	// Entries are the IDs of the host's unreviewed break-glass and console sessions.
 	Entries []string `json:"entries,omitempty"`
 
 	enrolled client.Host
-	live     bool     // the fields are from its state, and not from its last report
-	cures    []string // of Findings, if it is live
-	// what its last signed report says, and its state does not
+	live     bool     // the fields come from the host's live state, not from its last signed report
+	cures    []string // the fix for each of Findings, where known
+	// onlySigned holds the items of the last signed report that are missing from the live state.
 	onlySigned []string
-	// all findings of its state, which the warnings group by cause
+	// stateFindings holds all findings of the host's state, so that warnings can group them by cause.
 	stateFindings []hoststate.Finding
 }
 
-// freshFor is for how many seconds a host counts as fresh after a broker saw it. Hosts are connected all the time.
+// freshFor is how long a host counts as fresh after a broker last saw it. A healthy host is always connected.
 const freshFor statement.Seconds = 60
 
 func listCommand(env *cli.Env) *cobra.Command {
@@ -92,6 +94,7 @@ one of the names and all of the labels and states. The states are:
 			if err != nil {
 				return err
 			}
+
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -99,8 +102,10 @@ one of the names and all of the labels and states. The states are:
 			if err := wanted.checkVisible(c); err != nil {
 				return err
 			}
-			if reset { // after Connect: without a broker, break-glass needs the saved keys
-				dir, _ := env.StateDir() // Connect has used it
+			// Reset only after Connect has succeeded, because break-glass needs the saved host keys when no broker is
+			// reachable.
+			if reset {
+				dir, _ := env.StateDir() // Connect would have failed on this error
 				if err := hoststore.Reset(dir); err != nil {
 					return err
 				}
@@ -108,6 +113,7 @@ one of the names and all of the labels and states. The states are:
 			return list(cmd.Context(), c, wanted)
 		},
 	}
+
 	cmd.Flags().StringSliceVar(&labels, "label", nil, "list only hosts with this label, given as `KEY=VALUE`; can be repeated")
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only hosts in this `STATE`; can be repeated")
 	cmd.Flags().BoolVar(&reset, "reset", false, "first forget all hosts and removals that this computer has seen")
@@ -140,7 +146,8 @@ func showCommand(env *cli.Env) *cobra.Command {
 
 func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	var fetched api.HostFilter
-	if !wanted.isEmpty() && askIfLargeFleet(ctx, c) { // else all hosts, to warn of addresses that the listed ones share with others
+	// In a small fleet, fetch all hosts, so that we can warn if a listed host shares an address with an unlisted one.
+	if !wanted.isEmpty() && askIfLargeFleet(ctx, c) {
 		fetched = wanted.forBrokers()
 	}
 	all, err := seenMatching(ctx, c, fetched)
@@ -149,10 +156,12 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	}
 	shown := cli.Keep(all, wanted.matches)
 	defer warnOfListedAddresses(c.Env, all, shown)
+
 	entered := EntriesOrWarn(ctx, c)
 	for i, host := range shown {
 		shown[i].Entries = entriesAt(entered, host.Name)
 	}
+
 	switch {
 	case len(shown) > 0:
 		wanted.explainUnmatchedPatterns(c, shown)
@@ -165,6 +174,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	default:
 		c.Term.Info("no hosts are enrolled; to add one, run: pim-ssh host add NAME")
 	}
+
 	if c.JSON() {
 		return term.JSONLines(c.Term, shown)
 	}
@@ -172,6 +182,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 		printTable(c, shown)
 		WarnOfTrouble(c, shown)
 	}
+
 	if !wanted.isEmpty() { // an unfiltered list also warns about hosts that have been removed
 		entered = entriesOnHosts(entered, shown)
 	}
@@ -202,6 +213,7 @@ func (h Host) readinessCells(now statement.Time) []term.Cell {
 	seen := &cells[0]
 	mode := &cells[1]
 	ready := &cells[3]
+
 	seen.Tone = term.Danger
 	if h.Fresh {
 		seen.Tone = term.Good
@@ -209,6 +221,7 @@ func (h Host) readinessCells(now statement.Time) []term.Cell {
 	if h.Mode == statement.Observing {
 		mode.Tone = term.Waiting
 	}
+
 	switch {
 	case len(h.Refusals) > 0, h.CeilingUntil != 0:
 		ready.Tone = term.Danger
@@ -220,8 +233,8 @@ func (h Host) readinessCells(now statement.Time) []term.Cell {
 	return cells
 }
 
-// WarnOfTrouble names the hosts that refuse grants, are at their daily ceiling, have a failing disk, cannot record,
-// or lack a provider's keys.
+// WarnOfTrouble warns about hosts that refuse grants, have reached their daily report limit, have a failing disk,
+// cannot record sessions, or lack an identity provider's keys.
 func WarnOfTrouble(c *cli.Connection, shown []Host) {
 	warnOfRefusals(c, shown)
 	WarnOfCeilings(c, shown...)
@@ -231,7 +244,7 @@ func WarnOfTrouble(c *cli.Connection, shown []Host) {
 	warnOfProviders(c, shown)
 }
 
-// Named returns one host as Seen does, and with its findings for those who oversee.
+// Named is like Seen for a single host. For operators, auditors and stewards, it also reads the host's findings.
 func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Host, error) {
 	shown, err := seenMatching(ctx, c, api.HostsNamed(name))
 	if err != nil {
@@ -240,7 +253,7 @@ func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Hos
 	return NamedIn(ctx, c, shown, name)
 }
 
-// NamedIn is Named for the result of Seen, which it does not change.
+// NamedIn is like Named, but looks the host up in an earlier result of Seen. It does not modify seen.
 func NamedIn(ctx context.Context, c *cli.Connection, seen []Host, name statement.HostName) (host Host, err error) {
 	i := slices.IndexFunc(seen, func(h Host) bool { return h.Name == name })
 	if i < 0 {
@@ -258,7 +271,7 @@ func noSuchHost(c *cli.Connection, name statement.HostName) error {
 		cli.Missing("pim-ssh host list", "no such host: %s%s", name, cli.DidYouMean(string(name), c.SavedHostNames(""))))
 }
 
-// Facts returns what is known of a host, as labels and texts.
+// Facts returns the host's details as labelled fields.
 func (h Host) Facts(now statement.Time) (facts []term.Field) {
 	for _, f := range h.facts(now, statement.Time.String) {
 		facts = append(facts, term.Field{Label: f.label, Lines: cli.NonEmpty(f.value.Text)})
@@ -285,7 +298,7 @@ func (h Host) facts(now statement.Time, format func(statement.Time) string) []fa
 	}
 }
 
-// Cure returns what to try about one of Findings, or "".
+// Cure returns the suggested fix for Findings[finding], or "" if there is none.
 func (h Host) Cure(finding int) string {
 	if finding < len(h.cures) {
 		return h.cures[finding]
@@ -302,6 +315,7 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	host.Entries = entriesAt(entered, name)
 	defer WarnOfSignedOnly(c, host)
 	defer WarnOfCeilings(c, host)
+
 	if c.JSON() {
 		return c.Term.JSON(host)
 	}
@@ -309,11 +323,13 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 		f.value.Text = cmp.Or(f.value.Text, "-")
 		c.Term.Result("%-10s %s", f.label, f.value)
 	}
+
 	for _, e := range entered {
 		if e.entered.Host == name {
 			c.Term.Result("%-10s %s: %s", "entered", e.ID(), e.text(c.Clock()))
 		}
 	}
+
 	for i, finding := range host.Findings {
 		c.Term.Result("  %s", finding)
 		if cure := host.Cure(i); cure != "" {

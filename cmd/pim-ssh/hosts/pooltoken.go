@@ -13,7 +13,8 @@ import (
 
 const poolTokenHint = "pim-ssh host token web-7 --address 10.1.0.7 --pool-key FILE --chain FILE"
 
-// runPoolToken is host token in a provisioning system, which has joined no deployment and asks no broker.
+// runPoolToken implements host token --pool-key. It runs in a provisioning system, which has not joined a deployment,
+// so it does not contact any broker.
 func runPoolToken(env *cli.Env, flags tokenFlags) error {
 	if flags.poolKey == "" || flags.chain == "" || len(flags.addresses) != 1 || len(flags.labels) > 0 || flags.from != "" {
 		return cli.Usage(poolTokenHint, "a pool host requires --pool-key, --chain and exactly one --address; its "+
@@ -23,10 +24,12 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
+
 	r := tokenfile.Request{Address: body.Addresses[0], Now: env.Clock(), Random: env.Random}
 	if r.Life, err = cli.ParseDuration(flags.expires); err != nil {
 		return err
 	}
+
 	data, err := bounded.ReadSigned(flags.chain)
 	if err == nil {
 		r.Chain, err = client.ReadChain(data)
@@ -37,6 +40,7 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 	if err := tokenfile.CheckFresh(r.Chain, r.Now); err != nil {
 		return cli.Invalid("pim-ssh policy chain --out "+flags.chain, "%s: %v", flags.chain, err)
 	}
+
 	var inPool bool
 	r.Pool, inPool = r.Chain.Current().PoolOf(string(body.Name))
 	if !inPool {
@@ -44,6 +48,7 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 			"the host name %s",
 			flags.chain, body.Name)
 	}
+
 	key, err := readPoolKey(flags.poolKey)
 	if err != nil {
 		return err

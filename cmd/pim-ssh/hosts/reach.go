@@ -19,6 +19,7 @@ func checkReachable(ctx context.Context, env *cli.Env, name statement.HostName, 
 		env.Term.Warn("%s is behind a proxy, so its address was not checked, and break-glass needs --via", name)
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, address := range addresses {

@@ -67,6 +67,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if err := checkMayChangeHosts(c); err != nil {
 		return err
 	}
+
 	found, err := c.FindHosts(ctx, api.HostsNamed(name))
 	if err != nil {
 		return err
@@ -78,6 +79,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if identity == "" {
 		return cmp.Or(cancelLine(ctx, c, name), noSuchHost(c, name))
 	}
+
 	body := statement.Removal{Name: name, Identity: identity, Why: why}
 	if found.Hosts[name].Enrolment.Identity != identity {
 		return removeUnverified(ctx, c, body, yes)
@@ -88,6 +90,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 		return cmp.Or(err, noSuchHost(c, name))
 	}
 	host := shown[at]
+
 	warnOfLockout(c, host)
 	if err := confirmRemoval(ctx, c, host, yes); err != nil {
 		return err
@@ -95,6 +98,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if err := submitRemoval(ctx, c, body); err != nil || c.JSON() {
 		return err
 	}
+
 	if host.Fresh {
 		c.Term.Info("removed; its sessions under grants end now")
 	} else {
@@ -110,10 +114,10 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	return nil
 }
 
-// printLastGrant says how long sessions can last on a removed host. It cannot confirm their end, because brokers take
-// no more reports from it.
+// printLastGrant prints how long sessions can continue on a removed host. Their end cannot be confirmed, because
+// brokers no longer accept the host's reports.
 func printLastGrant(ctx context.Context, c *cli.Connection, host Host) {
-	grants, _ := c.UnverifiedGrants(ctx) // only for this message
+	grants, _ := c.UnverifiedGrants(ctx) // on error, the message is simply omitted
 	var until statement.Time
 	for _, g := range grants {
 		if c.CouldHonour(g, host.Name, host.enrolled) {
@@ -125,8 +129,8 @@ func printLastGrant(ctx context.Context, c *cli.Connection, host Host) {
 	}
 }
 
-// warnOfLockout says who can still get into a host after its removal. Only a host that is connected and says that it
-// observes is known to refuse nobody.
+// warnOfLockout warns that removing the host may lock users out, and explains how to get back in. It is silent only if
+// the host is connected and reports that it is in observe mode.
 func warnOfLockout(c *cli.Connection, host Host) {
 	state := "may be in enforce mode"
 	switch {
@@ -137,6 +141,7 @@ func warnOfLockout(c *cli.Connection, host Host) {
 	}
 	c.Term.Warn("warning: %s %s: after the removal it refuses every grant, so nobody can use sudo or the accounts "+
 		"that roles give", host.Name, state)
+
 	doc := c.Policy()
 	switch b := doc.Breakglass; {
 	case b != nil && len(host.HostKeys) == 0:
@@ -150,6 +155,7 @@ func warnOfLockout(c *cli.Connection, host Host) {
 		c.Term.Warn("  the policy has no break-glass custodians and refuses the console; to get back in, you need " +
 			"to boot a rescue system")
 	}
+
 	c.Term.Warn("  to avoid this, run pim-hostd release on %s before you remove it", host.Name)
 	if _, inPool := doc.PoolOf(string(host.Name)); !inPool {
 		c.Term.Warn("  to change its labels, do not remove it: pim-ssh host label %s KEY=VALUE", host.Name)
@@ -168,8 +174,8 @@ func hostArguments(name statement.HostName, labels map[string]string, addresses 
 	return line
 }
 
-// warnOfLostSettings warns if a token for the name of a removed host has no labels, or only the default address, while
-// that host had more. Hints name only "host add NAME", and with such a token no role might cover the machine.
+// warnOfLostSettings warns if a token reuses a removed host's name but omits the labels or addresses that the host had.
+// That is an easy mistake, because our hints suggest just "host add NAME", and then no role might select the machine.
 func warnOfLostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) {
 	if arguments, isLost := lostSettings(env, flags, body); isLost {
 		env.Term.Warn("warning: this token lacks the labels or addresses that %s had before it was removed, so users "+
@@ -177,14 +183,15 @@ func warnOfLostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken
 	}
 }
 
-// lostSettings also returns the arguments that keep the settings.
+// lostSettings reports whether the flags omit the labels or addresses that a removed host of this name had. It also
+// returns the command-line arguments that would restore them.
 func lostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) (arguments string, isLost bool) {
 	former := env.RemovedHosts()[body.Name]
 	return hostArguments(body.Name, former.Labels, former.Addresses), (len(flags.labels) == 0 && len(former.Labels) > 0) ||
 		(len(flags.addresses) == 0 && len(former.Addresses) > 0 && !slices.Equal(former.Addresses, body.Addresses))
 }
 
-// submitRemoval signs and files a removal, and prints the result.
+// submitRemoval signs and submits a removal, and prints the result.
 func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Removal) (err error) {
 	if body.Head, err = c.Head(statement.KindRemoval, client.FilingLife); err != nil {
 		return err
@@ -193,7 +200,8 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 	if err != nil {
 		return err
 	}
-	if _, err := c.HostsNamed(ctx, body.Name); err != nil { // which takes it from this person's known-hosts
+
+	if _, err := c.HostsNamed(ctx, body.Name); err != nil { // Fetching the host again removes it from this user's known hosts.
 		c.Term.Warn("cannot remove %s from your known hosts yet: %v", body.Name, err)
 	}
 	if c.JSON() {
@@ -203,14 +211,16 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 	return nil
 }
 
-// claimedIdentity returns the identity key of the machine that brokers have under a name, enrolled or dropped; "" if none.
+// claimedIdentity returns the identity key that the brokers report for a host name, whether the host is enrolled or was
+// dropped from its pool. It returns "" if they know no such host.
 func claimedIdentity(ctx context.Context, c *cli.Connection, found client.FoundHosts, name statement.HostName) (statement.Key, error) {
 	for _, view := range found.Shown.Hosts {
-		claim, _ := hostverify.OpenEnrolment(view.Enrolment) // it has no name unless the machine has signed it
+		claim, _ := hostverify.OpenEnrolment(view.Enrolment) // with a bad signature, the name is empty and cannot match
 		if enrolment, _ := claim.Unverified(); enrolment.Host == name {
 			return enrolment.Identity, nil
 		}
 	}
+
 	brokers, err := c.API(ctx)
 	if _, inPool := c.Policy().PoolOf(string(name)); err != nil || !inPool {
 		return "", err
@@ -218,8 +228,9 @@ func claimedIdentity(ctx context.Context, c *cli.Connection, found client.FoundH
 	return brokers.DroppedHost(ctx, name)
 }
 
-// removeUnverified removes a machine that only the brokers have: it has left its pool, a restore has brought it back, or
-// its enrolment does not verify. The identity of another host is refused, because that host would obey the removal.
+// removeUnverified removes a machine that the brokers report but this client cannot verify: it has left its pool, a
+// restore has brought it back, or its enrolment is invalid. It refuses an identity key that belongs to another enrolled
+// host, because that host would obey the removal.
 func removeUnverified(ctx context.Context, c *cli.Connection, body statement.Removal, yes bool) error {
 	listed, err := Seen(ctx, c)
 	if err != nil {
@@ -228,6 +239,7 @@ func removeUnverified(ctx context.Context, c *cli.Connection, body statement.Rem
 	if slices.ContainsFunc(listed, func(h Host) bool { return h.enrolled.Enrolment.Identity == body.Identity }) {
 		return noSuchHost(c, body.Name)
 	}
+
 	warnOfLockout(c, Host{Name: body.Name})
 	if !yes {
 		err = c.Confirm(ctx, term.Card{Title: "remove " + string(body.Name), Fields: []term.Field{
@@ -240,7 +252,7 @@ func removeUnverified(ctx context.Context, c *cli.Connection, body statement.Rem
 	return submitRemoval(ctx, c, body)
 }
 
-// confirmRemoval asks, unless --yes was typed: a removal cannot be taken back.
+// confirmRemoval prompts for confirmation unless --yes was given, because a removal cannot be undone.
 func confirmRemoval(ctx context.Context, c *cli.Connection, host Host, yes bool) error {
 	if yes {
 		return nil

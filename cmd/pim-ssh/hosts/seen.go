@@ -14,8 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Seen returns the enrolled hosts, sorted by name, with what brokers know of how they are. Each broker sees only the
-// hosts that are connected to it, so Seen asks all of them. One has to answer.
+// Seen returns the enrolled hosts, sorted by name, with their state as the brokers report it. Each broker sees only the
+// hosts that are connected to it, so Seen queries all brokers. At least one must answer.
 func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
 	list, err := reader.ReadHostList(ctx, c.Client)
 	if err != nil {
@@ -24,12 +24,12 @@ func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
 	return SeenIn(ctx, c, list)
 }
 
-// SeenIn is Seen for a list that the caller has just read.
+// SeenIn is like Seen, but uses a host list that the caller has just read.
 func SeenIn(ctx context.Context, c *cli.Connection, list reader.HostList) ([]Host, error) {
 	return withStates(ctx, c, api.HostFilter{}, list.Shown, list.Verified)
 }
 
-// seenMatching is Seen for the hosts that match a filter.
+// seenMatching is like Seen, but returns only the hosts that match a filter.
 func seenMatching(ctx context.Context, c *cli.Connection, filter api.HostFilter) ([]Host, error) {
 	found, err := c.FindHosts(ctx, filter)
 	if err != nil || len(found.Hosts) == 0 {
@@ -38,7 +38,8 @@ func seenMatching(ctx context.Context, c *cli.Connection, filter api.HostFilter)
 	return withStates(ctx, c, filter, found.Shown, found.Hosts)
 }
 
-// askIfLargeFleet asks the brokers, unless the fleet is already known to be large.
+// askIfLargeFleet reports whether more than api.SmallFleet hosts are enrolled. It queries the brokers unless the fleet
+// is already known to be large.
 func askIfLargeFleet(ctx context.Context, c *cli.Connection) bool {
 	if c.IsLargeFleet() {
 		return true
@@ -47,11 +48,12 @@ func askIfLargeFleet(ctx context.Context, c *cli.Connection) bool {
 	if err != nil {
 		return false
 	}
-	found, _ := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()}) // the caller's next read reports it
+	// The error is ignored, because the caller's next read will report it.
+	found, _ := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()})
 	return found.Enrolled > api.SmallFleet
 }
 
-// withStates adds their state to the hosts that a filter found.
+// withStates returns the hosts that a filter found, with their state and last contact filled in.
 func withStates(ctx context.Context, c *cli.Connection, filter api.HostFilter, answer api.Hosts,
 	enrolled map[statement.HostName]client.Host) ([]Host, error) {
 	var only []statement.HostName
@@ -59,6 +61,7 @@ func withStates(ctx context.Context, c *cli.Connection, filter api.HostFilter, a
 		only = slices.Sorted(maps.Keys(enrolled))
 		filter = api.HostsNamed(only...)
 	}
+
 	lastSeen := map[statement.HostName]statement.Time{}
 	for _, view := range append(askEachBroker(ctx, c, filter), answer.Hosts...) {
 		lastSeen[view.Name] = max(lastSeen[view.Name], view.LastSeen)
@@ -67,10 +70,12 @@ func withStates(ctx context.Context, c *cli.Connection, filter api.HostFilter, a
 	for _, view := range answer.Hosts {
 		views[view.Name] = view
 	}
+
 	states, err := readStates(ctx, c, only...)
 	if err != nil {
 		return nil, err
 	}
+
 	var seen []Host
 	for _, name := range slices.Sorted(maps.Keys(enrolled)) {
 		host := newHost(enrolled[name])
@@ -88,7 +93,7 @@ func withStates(ctx context.Context, c *cli.Connection, filter api.HostFilter, a
 	return seen, nil
 }
 
-// askEachBroker asks every broker by itself, and leaves out those that do not answer.
+// askEachBroker fetches the matching hosts from every broker in parallel, and skips brokers that do not answer.
 func askEachBroker(ctx context.Context, c *cli.Connection, filter api.HostFilter) []api.HostView {
 	listed := c.Policy().Brokers
 	if len(listed) < 2 || c.Getenv("PIM_SSH_BROKER") != "" {
@@ -98,6 +103,7 @@ func askEachBroker(ctx context.Context, c *cli.Connection, filter api.HostFilter
 	if err != nil {
 		return nil
 	}
+
 	var all []api.HostView
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -116,6 +122,7 @@ func askEachBroker(ctx context.Context, c *cli.Connection, filter api.HostFilter
 			all = append(all, shown...)
 		})
 	}
+
 	asking.Wait()
 	return all
 }

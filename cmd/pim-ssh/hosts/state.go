@@ -15,15 +15,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// maxRefusals is for how many hosts, or causes, a command says why a grant would be refused.
+// maxRefusals is the maximum number of hosts or causes to list when explaining why a grant would be refused.
 const maxRefusals = 5
 
-// readStates returns the states of all hosts or of some, for those who may see them. Brokers before 0.3.0 have none.
+// readStates returns the live state of the named hosts, or of all hosts if none is named. The result is empty if the
+// user may not see states, or if the brokers are older than 0.3.0.
 func readStates(ctx context.Context, c *cli.Connection,
 	only ...statement.HostName) (map[statement.HostName]api.HostStateView, error) {
 	if !c.Oversees() {
 		return nil, nil
 	}
+
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
@@ -32,6 +34,7 @@ func readStates(ctx context.Context, c *cli.Connection,
 	if err != nil && broker.KindOf(err) != broker.Missing {
 		return nil, err
 	}
+
 	states := map[statement.HostName]api.HostStateView{}
 	for _, view := range views {
 		states[view.Host] = view
@@ -39,14 +42,15 @@ func readStates(ctx context.Context, c *cli.Connection,
 	return states, nil
 }
 
-// setLive takes the state that a host sends all the time.
+// setLive fills in h from the live state that the host keeps sending to its broker.
 func (h *Host) setLive(view api.HostStateView) {
 	h.live = true
 	h.Fresh = !view.Silent
 	h.setState(view.State)
 }
 
-// setReported takes the last report of a host. It counts only while brokers see the host.
+// setReported fills in h from the host's last readiness report. A host that no broker has seen recently is marked as
+// silent, whatever it reported.
 func (h *Host) setReported(last broker.Readiness, policyVersion int) {
 	state := hoststate.FromReport(last, policyVersion)
 	h.ReportedAt = last.At
@@ -71,12 +75,13 @@ func (h *Host) setState(state hoststate.State) {
 	h.Granting = new(state.Granting())
 }
 
-// ReadReadiness adds a host's findings: those in its state, or else in the last report that it signed.
+// ReadReadiness fills in a host's findings from its live state, or from its last signed report if it has no live state.
 func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
 	report, err := readSignedReadiness(ctx, c, *host)
 	if err != nil {
 		return err
 	}
+
 	if host.live {
 		states, err := readStates(ctx, c, host.Name)
 		if err != nil {
@@ -88,6 +93,7 @@ func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
 			return nil
 		}
 	}
+
 	if report.What != "" {
 		host.setReported(broker.Readiness{LastReport: broker.LastReport{At: report.At, Items: len(report.Items)},
 			Mode: report.Mode, Version: report.Version}, c.Policy().V)
@@ -114,8 +120,9 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 	return report, nil
 }
 
-// setFindings writes a state's findings as the items of a report are written. The report names those that the state
-// only counts. What else it has is onlySigned: it was cured since, or a broker hides it.
+// setFindings fills in h.Findings from a state, in the same format as a report's items. If the state's list is
+// truncated (state.More), the signed report supplies the rest. Any remaining report items go to h.onlySigned: either
+// they have been fixed since, or a broker is hiding them.
 func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	h.Findings = nil
 	h.cures = nil
@@ -132,6 +139,7 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	if state.More > named {
 		h.Findings = append(h.Findings, fmt.Sprintf("and %d more: pim-hostd doctor", state.More-named))
 	}
+
 	if report.Mode != "" && report.Mode != state.Mode {
 		h.onlySigned = append(h.onlySigned, "its mode was "+string(report.Mode))
 	}
@@ -146,7 +154,7 @@ func WarnOfSignedOnly(c *cli.Connection, h Host) {
 	}
 }
 
-// readyText is the column READY.
+// readyText returns the text of the READY column.
 func (h Host) readyText() string {
 	switch {
 	case len(h.Refusals) > 0:
@@ -159,7 +167,7 @@ func (h Host) readyText() string {
 		return cli.Count(h.Count, "finding")
 	case h.Checking:
 		return "checking"
-	case h.Mode == statement.Observing && !h.live: // its agent may be too old to try enforce
+	case h.Mode == statement.Observing && !h.live: // the agent may be too old to test whether it could enforce
 		return "no finding"
 	case h.Mode == statement.Observing:
 		return "ready to enforce"
@@ -176,6 +184,7 @@ func WarnOfRefusingHosts(ctx context.Context, c *cli.Connection) bool {
 		c.Term.Warn("cannot check whether hosts are silent or refuse grants: %v; try: pim-ssh host list", err)
 		return true
 	}
+
 	var all []Host
 	for _, name := range slices.Sorted(maps.Keys(states)) {
 		host := Host{Name: name}
@@ -185,8 +194,8 @@ func WarnOfRefusingHosts(ctx context.Context, c *cli.Connection) bool {
 	return warnOfRefusals(c, all)
 }
 
-// warnOfRefusals gives the cause and the cure for hosts that would refuse a grant, once for each id. It reports whether
-// there are any.
+// warnOfRefusals prints why hosts would refuse a grant and how to fix it, once per finding ID. It reports whether any
+// host would refuse.
 func warnOfRefusals(c *cli.Connection, all []Host) bool {
 	var firsts []Host
 	names := map[string][]statement.HostName{}
@@ -200,6 +209,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 			firsts = append(firsts, h)
 		}
 	}
+
 	for _, h := range firsts[:min(len(firsts), maxRefusals)] {
 		cause := h.Refusals[0]
 		if cause.ID == hoststate.SilentID {
@@ -213,13 +223,15 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 			c.Term.Warn("  %s also affects: %s", cause.ID, summary.Some(others, ", "))
 		}
 	}
+
 	if len(firsts) > maxRefusals {
 		c.Term.Info("to see the other causes, run pim-ssh host list, then pim-ssh host show HOST")
 	}
 	return len(firsts) > 0
 }
 
-// WarnOfCeilings names the hosts whose reports the brokers refuse. It does not depend on what a host says about itself.
+// WarnOfCeilings warns about hosts that have reached their daily report limit. This information comes from the brokers,
+// not from the hosts.
 func WarnOfCeilings(c *cli.Connection, all ...Host) {
 	var names []statement.HostName
 	var until statement.Time
@@ -232,20 +244,21 @@ func WarnOfCeilings(c *cli.Connection, all ...Host) {
 	if len(names) == 0 {
 		return
 	}
+
 	c.Term.Warn("%s reached the daily ceiling of reports: until %s, logins and sudo runs there still work but are "+
 		"missing from the audit log", summary.Some(names, ", "), c.Time(until))
 	c.Term.Warn("  to find what reports so often, run on the host: journalctl -u pim-hostd; stewards can raise " +
 		"daily_budget.host in the policy")
 }
 
-// findingGroup is the first of several findings with the same key, and the host of each.
+// findingGroup represents the findings that share a key. It holds the first such finding, and the hosts of all of them.
 type findingGroup struct {
 	hoststate.Finding
 	key   string
 	hosts []statement.HostName
 }
 
-// groupFindings returns the groups in the order in which they first appear.
+// groupFindings groups the hosts' findings by keyOf, in order of first appearance.
 func groupFindings(all []Host, keyOf func(hoststate.Finding) (key string, isWanted bool)) (groups []*findingGroup) {
 	byKey := map[string]*findingGroup{}
 	for _, h := range all {
@@ -266,7 +279,7 @@ func groupFindings(all []Host, keyOf func(hoststate.Finding) (key string, isWant
 
 func compareKeys(a, b *findingGroup) int { return strings.Compare(a.key, b.key) }
 
-// warnOfProviders says once for each provider which hosts cannot get its keys.
+// warnOfProviders prints one warning per identity provider, listing the hosts that cannot fetch its keys.
 func warnOfProviders(c *cli.Connection, all []Host) {
 	groups := groupFindings(all, func(f hoststate.Finding) (string, bool) { return string(f.Issuer), f.Issuer != "" })
 	slices.SortFunc(groups, compareKeys)
@@ -299,7 +312,7 @@ func unrecordedLines(all []Host) (lines []string) {
 	return lines
 }
 
-// refusedText says what does not start because of a finding.
+// refusedText describes what a host refuses because of a finding, and under which roles.
 func refusedText(c hoststate.Finding) string {
 	what := strings.Join(c.Refuses, " and ")
 	if len(c.Refuses) > 2 {
@@ -311,7 +324,8 @@ func refusedText(c hoststate.Finding) string {
 	return what + " under " + cli.List(c.Roles)
 }
 
-// WhyBlocksFail says why the host may let a blocked key in; "" if it refuses a key as soon as it is blocked.
+// WhyBlocksFail explains why the host might still accept a blocked key. It returns "" if blocks take effect there
+// immediately.
 func (h Host) WhyBlocksFail() string {
 	switch {
 	case h.Mode == "":

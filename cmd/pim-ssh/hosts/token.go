@@ -21,7 +21,7 @@ import (
 	"pim-ssh/pam/pool/tokenfile"
 )
 
-// Command is pim-ssh host. The commands that change the policy do so through the other arguments.
+// Command returns pim-ssh host. Its subcommands call propose, edit and editAndPrint to change the policy.
 func Command(env *cli.Env, propose Proposer, edit, editAndPrint PolicyEditor) *cobra.Command {
 	cmd := &cobra.Command{Use: "host", Short: "add, list, label and remove hosts",
 		Example: `  pim-ssh host add db1 --label tier=db
@@ -32,7 +32,7 @@ func Command(env *cli.Env, propose Proposer, edit, editAndPrint PolicyEditor) *c
 	return cli.Group(cmd)
 }
 
-// tokenFlags are those of host token, and its argument.
+// tokenFlags holds the flags and the argument of host token.
 type tokenFlags struct {
 	name, expires, file string
 	from                string
@@ -71,6 +71,7 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 			return runToken(cmd.Context(), env, flags)
 		},
 	}
+
 	set := cmd.Flags()
 	set.StringSliceVar(&flags.labels, "label", nil, "a label, as `KEY=VALUE`, that roles use to select hosts; can be repeated")
 	set.StringSliceVar(&flags.addresses, "address", nil,
@@ -97,6 +98,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
+
 	enrolled := conflictingHosts(ctx, c, body)
 	if slices.ContainsFunc(enrolled, func(host api.HostView) bool { return host.Name == body.Name }) {
 		env.Term.Warn("%s is already enrolled; to change its labels, run: pim-ssh host label %[1]s KEY=VALUE; only "+
@@ -106,6 +108,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	warnOfUnusedLabels(c, body.Labels)
 	warnOfSharedAddresses(env, enrolled, body)
 	warnOfLostSettings(env, flags, body)
+
 	path := cmp.Or(flags.file, flags.name+".token")
 	files, err := signTokens(ctx, c, life, body)
 	if err != nil {
@@ -129,6 +132,7 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	if err != nil {
 		return nil, 0, err
 	}
+
 	allowed := c.WhileAdmin(statement.Operator, life)
 	if allowed < life {
 		c.Term.Info("hosts can enrol only while your operator grant lasts; if that is too short, request a longer one first")
@@ -136,8 +140,8 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	return c, allowed, checkMayChangeHosts(c)
 }
 
-// checkMayChangeHosts also refuses an operator whose key the waiting revision pins. That revision lists the key's enrolments
-// and removals, so clients would not trust another.
+// checkMayChangeHosts checks that the user is an operator, and that no announced revision pins one of their keys. A pin
+// lists all enrolments and removals that the key has signed, so clients would not trust a new one.
 func checkMayChangeHosts(c *cli.Connection) error {
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
@@ -162,7 +166,7 @@ func saveToken(env *cli.Env, file tokenfile.File, path string, expires statement
 	return nil
 }
 
-// body parses name, labels and addresses.
+// body builds an unsigned token from the name, labels and addresses on the command line.
 func (flags tokenFlags) body() (statement.HostToken, error) {
 	name, err := statement.ParseHostName(flags.name)
 	if err != nil {
@@ -172,6 +176,7 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	if err != nil {
 		return statement.HostToken{}, err
 	}
+
 	addresses, err := parseAddresses(flags.addresses, nil)
 	if err != nil {
 		return statement.HostToken{}, cli.Usage("--address db1.example.org, or --address 10.0.0.5:2222", "%v", err)
@@ -213,6 +218,7 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 		}
 		files = append(files, tokenfile.File{Chain: history, Secret: private.Seed(), Name: body.Name})
 	}
+
 	if _, err := statement.BatchTokens(bodies); err != nil {
 		return nil, cli.Usage("correct that, and run the command again", "%v", err)
 	}
@@ -220,6 +226,7 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 	if err != nil {
 		return nil, err
 	}
+
 	for i, body := range bodies {
 		if proof.Payload, err = statement.Encode(body); err != nil {
 			return nil, err
@@ -229,7 +236,7 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 	return files, nil
 }
 
-// completeToken adds the head, the expiry and the one-time key.
+// completeToken fills in a token's header, expiry time and one-time key.
 func completeToken(c *cli.Connection, body *statement.HostToken, life statement.Seconds,
 	private ed25519.PrivateKey) (err error) {
 	if body.Key, err = client.PublicKey(private); err != nil {
@@ -246,12 +253,13 @@ func completeToken(c *cli.Connection, body *statement.HostToken, life statement.
 	return poolenrol.CheckOutside(c.Policy(), *body)
 }
 
-// writeTokenFile writes a new file that only its owner can read, and never over one that is there.
+// writeTokenFile creates a file that only its owner can read. It never overwrites an existing file.
 func writeTokenFile(path string, file tokenfile.File) error {
 	data, err := file.Encode()
 	if err != nil {
 		return err
 	}
+
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return cli.Usage("remove it, or choose another file with --out", "%s already exists", path)
@@ -259,9 +267,10 @@ func writeTokenFile(path string, file tokenfile.File) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = out.Write(append(data, '\n'))
 	if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
-		os.Remove(path) // half a token would keep the name
+		os.Remove(path) // a partial file would block the next attempt
 	}
 	return err
 }

@@ -28,7 +28,7 @@ const (
 	listHint    = "write one host per line, such as: db1 tier=db 10.0.0.5"
 )
 
-// runTokens is host token --from. It skips hosts that are enrolled or have a token, so it can be typed again after an
+// runTokens implements host token --from. It skips hosts that are enrolled or have a token, so it can be rerun after an
 // interruption, or with a longer list.
 func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	bodies, doubts, err := readHostList(flags)
@@ -44,6 +44,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			return err
 		}
 	}
+
 	var names []statement.HostName
 	var labels []map[string]string
 	for _, body := range bodies {
@@ -55,10 +56,12 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		return err
 	}
 	warnOfSharedAddresses(env, conflictingHosts(ctx, c, bodies...), bodies...)
+
 	dir := cmp.Or(flags.file, "tokens")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+
 	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // only to recognise tokens that no longer work
 	removed := env.RemovedHosts()
 	var needed []statement.HostToken
@@ -71,6 +74,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			}
 			continue
 		}
+
 		warnOfListedLabels(c, body)
 		old, proof, there := tokenIn(path)
 		if there && old.Deployment != c.Chain().Deployment() && old.Expires > env.Clock() {
@@ -88,15 +92,18 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 				"or addresses, and is valid until %s",
 				path, env.Instant(old.Expires))
 		}
+
 		env.Term.Info("%s: labels %s, addresses %s", body.Name, labelsOrNone(body.Labels),
 			cli.List(body.Addresses))
 		needed = append(needed, body)
 	}
+
 	warnOfUnusedLabels(c, labels...)
 	if len(doubts) > 0 {
 		env.Term.Warn("warning: check these lines; if one is misread, correct it, delete its token and run this again:")
 		env.Term.WarnSome(doubts, "see "+flags.from)
 	}
+
 	perSignature := 1
 	if flags.signOnce {
 		perSignature = len(bodies)
@@ -115,6 +122,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			}
 		}
 	}
+
 	if len(otherLabels) > 0 {
 		env.Term.Warn("these hosts are already enrolled, with other labels than in %s: %s; to change labels, run: "+
 			"pim-ssh host label HOST KEY=VALUE", flags.from, summary.Some(otherLabels, ", "))
@@ -152,8 +160,8 @@ func isAccepted(c *cli.Connection, proof statement.Proof, blocked []broker.Block
 	return err == nil && !slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == token.Signer() })
 }
 
-// readHostList reads the whole list before anything is signed. The labels of --label go to every host. doubts are
-// the possible misreadings, each with its line.
+// readHostList parses the whole --from file, so that errors are found before anything is signed. The labels of --label
+// apply to every host. doubts holds a warning for each line that may have been misread.
 func readHostList(flags tokenFlags) (bodies []statement.HostToken, doubts []string, _ error) {
 	if len(flags.addresses) > 0 {
 		return nil, nil, cli.Usage(listHint, "--address cannot be used with --from; put each host's addresses in the file")
@@ -162,6 +170,7 @@ func readHostList(flags tokenFlags) (bodies []statement.HostToken, doubts []stri
 	if err != nil {
 		return nil, nil, cli.Invalid(listHint, "%v", err)
 	}
+
 	lineOf := map[statement.HostName]int{}
 	for i, line := range strings.Split(strings.ReplaceAll(string(text.Decode(data)), "\r", "\n"), "\n") {
 		host := parseHostLine(line, flags.labels)
@@ -178,19 +187,22 @@ func readHostList(flags tokenFlags) (bodies []statement.HostToken, doubts []stri
 		if first := lineOf[body.Name]; first != 0 {
 			return nil, nil, cli.Invalid(listHint, "%s:%d: %s is already on line %d", flags.from, i+1, body.Name, first)
 		}
+
 		for _, doubt := range possibleMisreadings(host, len(bodies) == 0) {
 			doubts = append(doubts, fmt.Sprintf("%s:%d: %s", flags.from, i+1, doubt))
 		}
 		bodies = append(bodies, body)
 		lineOf[body.Name] = i + 1
 	}
+
 	if len(bodies) == 0 {
 		return nil, nil, cli.Invalid(listHint, "%s does not list any hosts", flags.from)
 	}
 	return bodies, doubts, nil
 }
 
-// parseHostLine also takes the separators and quotes that a spreadsheet writes.
+// parseHostLine splits a line into a name, labels and addresses. It accepts the commas, semicolons and quotes of a
+// spreadsheet export.
 func parseHostLine(line string, labels []string) tokenFlags {
 	line, _, _ = strings.Cut(line, "#")
 	host := tokenFlags{labels: slices.Clone(labels)}

@@ -17,7 +17,8 @@ var (
 	connectionLabel = text.LazyRegexp(`^(ansible_(ssh_)?)?(host|hostname|fqdn|ip|address|port)=`)
 )
 
-// possibleMisreadings says how the words of a host's line were read, where they probably mean something else.
+// possibleMisreadings returns a warning for each word in a line of the host list that was probably not parsed as its
+// author intended.
 func possibleMisreadings(host tokenFlags, isFirst bool) (doubts []string) {
 	if isFirst && heading().MatchString(host.name) {
 		return []string{host.name + " is read as a host; if this line is a header, put # before it"}
@@ -35,8 +36,8 @@ func possibleMisreadings(host tokenFlags, isFirst bool) (doubts []string) {
 	return doubts
 }
 
-// warnOfUnusedLabels names the labels by which no role selects hosts. It is silent if roles use no labels at all, as in
-// a new deployment.
+// warnOfUnusedLabels warns about labels that no role uses to select hosts. It is silent if roles use no labels at all,
+// as in a new deployment.
 func warnOfUnusedLabels(c *cli.Connection, ofHosts ...map[string]string) {
 	used := map[string][]string{}
 	use := func(labels map[string]string) {
@@ -52,6 +53,7 @@ func warnOfUnusedLabels(c *cli.Connection, ofHosts ...map[string]string) {
 			}
 		}
 	}
+
 	unused := map[string]bool{}
 	for _, labels := range ofHosts {
 		for key, value := range labels {
@@ -62,6 +64,7 @@ func warnOfUnusedLabels(c *cli.Connection, ofHosts ...map[string]string) {
 			}
 		}
 	}
+
 	if len(used) > 0 && len(unused) > 0 {
 		c.Term.Warn("warning: no role uses these labels: %s; check their spelling",
 			strings.Join(slices.Sorted(maps.Keys(unused)), ", "))

@@ -8,13 +8,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// PrintUnready names the hosts of a request on which its grant may not work.
+// PrintUnready warns about the hosts of a request on which the grant may not work.
 func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 	brokers, err := c.API(ctx)
 	if err != nil || c.Quiet {
 		return
 	}
 	unready, _ := brokers.Unready(ctx, id) // brokers of 0.1.0 have no such route
+
 	if len(unready.Observing) > 0 {
 		c.Term.Info("grants have no effect on %s yet; until pim-hostd enforce is run there, log in as you did before",
 			cli.List(unready.Observing))
@@ -27,6 +28,7 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 		}
 		c.Term.Warn("%s is not ready for this grant: %s; %s", r.Host, r.What, nextStep("an operator can try", r.Next))
 	}
+
 	for _, r := range unready.FailingDisks[:min(len(unready.FailingDisks), maxRefusals)] {
 		c.Term.Warn("%s has a disk problem: %s; on that host, try: %s", r.Host, r.What, r.Next)
 	}

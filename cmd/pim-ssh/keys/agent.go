@@ -36,7 +36,8 @@ func DialAgent(socket string) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoAgent, err)
 	}
-	// Without Close the library writes and reads in turn. On a named pipe, a read that waits would block the write.
+	// Hiding Close makes the library alternate between writing and reading. Otherwise, on a named pipe, a pending read
+	// would block the write.
 	return &Agent{agent.NewClient(struct{ io.ReadWriter }{connection}), connection}, nil
 }
 
@@ -47,7 +48,7 @@ func dial(socket string) (io.ReadWriteCloser, error) {
 	return net.DialTimeout("unix", socket, 3*time.Second)
 }
 
-// isNamedPipe reports whether an ssh-agent is one of Windows.
+// isNamedPipe reports whether an ssh-agent's address is a Windows named pipe.
 func isNamedPipe(socket string) bool {
 	return strings.HasPrefix(strings.ReplaceAll(socket, `\`, "/"), "//./pipe/")
 }
@@ -55,13 +56,13 @@ func isNamedPipe(socket string) bool {
 // Close closes the connection.
 func (a *Agent) Close() error { return a.connection.Close() }
 
-// signers returns the plain keys in the ssh-agent of types that may sign statements; certificates and others are left
-// out.
+// signers returns the ssh-agent's keys that can sign statements. It skips certificates and unsupported key types.
 func (a *Agent) signers() (map[statement.Key]ssh.Signer, error) {
 	listed, err := a.Signers()
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the ssh-agent's keys: %w", err)
 	}
+
 	found := map[statement.Key]ssh.Signer{}
 	for _, signer := range listed {
 		algorithmic, isAlgorithmic := signer.(ssh.AlgorithmSigner)
@@ -76,7 +77,7 @@ func (a *Agent) signers() (map[statement.Key]ssh.Signer, error) {
 	return found, nil
 }
 
-// agentSigner is a signer of the ssh-agent whose public key is the parsed one: the library hands out a blob.
+// agentSigner wraps an ssh-agent signer so that PublicKey returns a parsed key. The library returns only a raw blob.
 type agentSigner struct {
 	ssh.AlgorithmSigner
 	public ssh.PublicKey
@@ -84,7 +85,8 @@ type agentSigner struct {
 
 func (s agentSigner) PublicKey() ssh.PublicKey { return s.public }
 
-// Interactive marks the signer as one that may ask: an ssh-agent does not tell which keys need a confirmation.
+// Interactive marks the signer as one that may prompt the user, because an ssh-agent does not reveal which keys need
+// confirmation.
 func (s agentSigner) Interactive() {}
 
 // Sign signs with the algorithm that fits the key.
@@ -92,8 +94,8 @@ func (s agentSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, error)
 	return s.SignWithAlgorithm(random, data, "")
 }
 
-// SignWithAlgorithm has the ssh-agent sign. Its refusal is an AgentRefusal, also where it is wrapped: so
-// nobody takes it for a broker that did not answer.
+// SignWithAlgorithm asks the ssh-agent to sign. It returns failures as *AgentRefusal, so that callers do not mistake
+// them for an unreachable broker, even after wrapping.
 func (s agentSigner) SignWithAlgorithm(random io.Reader, data []byte, algorithm string) (*ssh.Signature, error) {
 	signature, err := s.AlgorithmSigner.SignWithAlgorithm(random, data, algorithm)
 	if err != nil {
@@ -102,8 +104,8 @@ func (s agentSigner) SignWithAlgorithm(random io.Reader, data []byte, algorithm 
 	return signature, nil
 }
 
-// AgentRefusal is the error of an ssh-agent that holds a key and does not sign with it: it is locked, or its person
-// refused.
+// AgentRefusal means that an ssh-agent holds a key but did not sign with it, for example because the agent is locked or
+// the user declined.
 type AgentRefusal struct {
 	key ssh.PublicKey
 	err error
@@ -113,7 +115,7 @@ func (e *AgentRefusal) Error() string {
 	return fmt.Sprintf("the ssh-agent failed to sign with %s: %v", ssh.FingerprintSHA256(e.key), e.err)
 }
 
-// Hint is what to type next.
+// Hint returns the next step to suggest to the user.
 func (e *AgentRefusal) Hint() string {
 	if isSecurityKey(e.key) {
 		return "plug in the security key and touch it; if it has a PIN, add --key FILE to this command or to pim-ssh login"
@@ -123,7 +125,7 @@ func (e *AgentRefusal) Hint() string {
 
 func (e *AgentRefusal) Unwrap() error { return e.err }
 
-// load adds a private key with its certificate until the certificate's end.
+// load adds a private key and its certificate to the ssh-agent, which drops them when the certificate expires.
 func (a *Agent) load(private crypto.Signer, certificate *ssh.Certificate, comment string,
 	now statement.Time) error {
 	left := statement.Time(certificate.ValidBefore).Sub(now)
@@ -144,8 +146,8 @@ func (a *Agent) certificates(principal string) ([]*ssh.Certificate, error) {
 	return slices.DeleteFunc(held, func(c *ssh.Certificate) bool { return c.ValidPrincipals[0] != principal }), err
 }
 
-// grantPrincipals returns the principals of the certificates in the ssh-agent that a CA of the policy, current or past,
-// signed.
+// grantPrincipals returns the principals of the ssh-agent's certificates that were signed by any current or former CA
+// of the policy.
 func (a *Agent) grantPrincipals(chain policy.Chain) (map[string]bool, error) {
 	held, err := a.allCertificates()
 	found := map[string]bool{}
@@ -164,6 +166,7 @@ func (a *Agent) allCertificates() ([]*ssh.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the ssh-agent's keys: %w", err)
 	}
+
 	var found []*ssh.Certificate
 	for _, held := range listed {
 		public, err := ssh.ParsePublicKey(held.Blob)
@@ -179,7 +182,7 @@ func (a *Agent) allCertificates() ([]*ssh.Certificate, error) {
 }
 
 func (a *Agent) hasOnlyGrants(certificateType string) bool {
-	listed, _ := a.List() // an ssh-agent that lists nothing has no grant
+	listed, _ := a.List() // treat an error like an empty ssh-agent
 	listed = slices.DeleteFunc(listed, func(key *agent.Key) bool { return key.Format != certificateType })
 	return len(listed) > 0 && !slices.ContainsFunc(listed, func(key *agent.Key) bool {
 		public, _ := ssh.ParsePublicKey(key.Blob)

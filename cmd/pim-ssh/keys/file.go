@@ -17,7 +17,7 @@ import (
 
 // File is a private key in a file. It asks for the passphrase at the first signature, not before.
 type File struct {
-	Path string // of the private key
+	Path string // path of the private key
 	Key  statement.Key
 
 	term   *term.Terminal
@@ -26,8 +26,7 @@ type File struct {
 	signer ssh.AlgorithmSigner // nil before the first signature
 }
 
-// OpenFile reads the public half of a key, from a .pub file beside the private one or from the private file itself. The
-// path may be that of either.
+// OpenFile reads a public key from its .pub file, or else from the private key file. The path may name either file.
 func OpenFile(ctx context.Context, terminal *term.Terminal, path string) (*File, error) {
 	f := &File{Path: strings.TrimSuffix(path, ".pub"), term: terminal, ctx: func() context.Context { return ctx }}
 	for _, candidate := range []string{f.Path + ".pub", path} {
@@ -39,6 +38,7 @@ func OpenFile(ctx context.Context, terminal *term.Terminal, path string) (*File,
 			return f.withPublic(public)
 		}
 	}
+
 	data, err := bounded.ReadFile(f.Path)
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "--key FILE, with a file that you can read", "cannot read the key: %w", err)
@@ -87,6 +87,7 @@ func (f *File) decrypt() error {
 	if err != nil {
 		return broker.Refusef(broker.Invalid, Hint, "cannot read the key: %w", err)
 	}
+
 	signer, err := ssh.ParsePrivateKey(data)
 	var locked *ssh.PassphraseMissingError
 	if errors.As(err, &locked) {
@@ -95,6 +96,7 @@ func (f *File) decrypt() error {
 	if err != nil {
 		return err
 	}
+
 	algorithmic, fits := signer.(ssh.AlgorithmSigner)
 	if !fits || string(signer.PublicKey().Marshal()) != string(f.public.Marshal()) {
 		return broker.Refusef(broker.Invalid, Hint, "key %s does not match its .pub file, or cannot be used for signing",
@@ -115,6 +117,7 @@ func (f *File) askPassphrase(data []byte) (ssh.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	signer, err := ssh.ParsePrivateKeyWithPassphrase(data, passphrase)
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "try again, or ssh-add "+f.Path, "wrong passphrase for %s",

@@ -21,31 +21,32 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Hint is what to type when no key of the person's can sign.
+// Hint is the next step to suggest when none of the user's keys can sign.
 const Hint = "ssh-add YOURKEY, or join again with --key FILE"
 
-// Touches maps each kind of MFA that a key can show to what its signature must show.
+// Touches maps each kind of key-based MFA to the touch or PIN flags that a signature must have.
 var Touches = map[policy.FactorKind]client.Touch{policy.NoFactor: client.NoTouch, policy.SecurityKeyTouch: client.Touched,
 	policy.SecurityKey: client.Verified}
 
-// Finder finds the keys of a person: in the ssh-agent first, else in files. It is a client.Keys.
+// Finder finds a user's keys, first in the ssh-agent and then in files. It implements client.Keys.
 //
-// It knows a key by a name: "" is any, SHA256:… a fingerprint in the ssh-agent, anything else the path of a private or
-// public key.
+// Its methods take a key name: "" means any key, "SHA256:…" is the fingerprint of a key in the ssh-agent, and anything
+// else is the path of a private or public key.
 type Finder struct {
-	Default string // the name of the key that the person chose when they joined
-	Socket  string // of the ssh-agent; "": none is running
-	Home    string // security keys are looked for in its .ssh, too
-	NoInput bool   // ask for no passphrase and no PIN
+	Default string // the name of the key that the user chose when they joined
+	Socket  string // the ssh-agent's socket, or "" if none is running
+	Home    string // the home directory, whose .ssh is also searched for security keys
+	NoInput bool   // never prompt for a passphrase or PIN
 	Term    *term.Terminal
 
-	// MoreSockets returns further ssh-agents. That takes time, so it is called only when the first lacks the key.
+	// MoreSockets returns the sockets of additional ssh-agents. It is slow, so it is called only if the ssh-agent at
+	// Socket lacks the key.
 	MoreSockets func() []string
 }
 
-// Signer returns the key that signs a statement. Where a security key has to, and none is named, it looks for one that
-// the person has. Elsewhere it prefers a plain key: an ssh-agent also lists a security key that is not plugged in, and
-// that must not prevent a block or a revocation.
+// Signer returns the key with which to sign a statement. If a touch is required and no key is named, it searches for
+// the user's security keys. Otherwise it prefers a plain key, because an ssh-agent also lists security keys that are
+// not plugged in, and that must not prevent a block or a revocation.
 func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Key,
 	touch client.Touch) (ssh.Signer, error) {
 	switch {
@@ -63,6 +64,7 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 	case name == "":
 		return f.securityKeys(ctx, accepted, touch)
 	}
+
 	signer, err := f.Find(ctx, name, accepted)
 	if err == nil && touch != client.NoTouch && !isSecurityKey(signer.PublicKey()) {
 		return nil, broker.Refusef(broker.Denied, "ssh-add YOUR-SECURITY-KEY",
@@ -71,7 +73,7 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 	return signer, err
 }
 
-// Find returns a signer for one of the accepted keys, by its name.
+// Find returns a signer for the named key, which must be among the accepted keys.
 func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key) (ssh.Signer, error) {
 	if name != "" && !strings.HasPrefix(name, "SHA256:") {
 		return f.fromFile(ctx, name, accepted)
@@ -81,6 +83,7 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 	if signer != nil {
 		return f.withFile(ctx, signer), nil
 	}
+
 	if agentErr != nil {
 		return nil, broker.Refusef(broker.Invalid, "eval $(ssh-agent); ssh-add, or join again with --key FILE", "%w",
 			agentErr)
@@ -132,7 +135,8 @@ func (f Finder) InAgent() (map[statement.Key]ssh.Signer, error) {
 	return f.withMoreAgents(signersAt(f.Socket))
 }
 
-// withMoreAgents adds the signers of MoreSockets to those of the first ssh-agent, or replaces its error.
+// withMoreAgents adds the signers from MoreSockets to the first ssh-agent's result. It returns an error only if no
+// ssh-agent answered.
 func (f Finder) withMoreAgents(held map[statement.Key]ssh.Signer, err error) (map[statement.Key]ssh.Signer, error) {
 	if f.MoreSockets == nil {
 		return held, err
@@ -150,7 +154,7 @@ func (f Finder) withMoreAgents(held map[statement.Key]ssh.Signer, err error) (ma
 	return held, err
 }
 
-// signersAt returns the signers of one ssh-agent. Its connection stays open as long as the program: they use it.
+// signersAt returns the signers of one ssh-agent. The connection is never closed, because the signers keep using it.
 func signersAt(socket string) (map[statement.Key]ssh.Signer, error) {
 	agent, err := DialAgent(socket)
 	if err != nil {
@@ -169,7 +173,8 @@ func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.
 			"the policy does not list key %s (in %s) for you",
 			file.Key.Fingerprint(), path)
 	}
-	signer, _ := f.firstInAgent([]statement.Key{file.Key}) // without an ssh-agent the file signs
+
+	signer, _ := f.firstInAgent([]statement.Key{file.Key}) // without an ssh-agent, sign with the file
 	if file.Key.SecurityKey() {
 		content, err := os.ReadFile(file.Path)
 		if err == nil {
@@ -194,6 +199,7 @@ func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touc
 				"create one with ssh-keygen -t ed25519-sk -O verify-required, and ask a steward to add it to the policy",
 				"this must be signed with a security key, but the policy lists none for you")
 	}
+
 	anyInAgent := make([]string, len(keys))
 	var first, last []ssh.Signer
 	for _, name := range slices.Concat([]string{f.Default}, anyInAgent, f.inHome()) {
@@ -201,7 +207,7 @@ func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touc
 		if err != nil {
 			continue
 		}
-		found, _ := statement.KeyOf(signer.PublicKey()) // it is one of keys
+		found, _ := statement.KeyOf(signer.PublicKey()) // cannot fail: Find returned one of keys
 		keys = slices.DeleteFunc(keys, func(key statement.Key) bool { return key == found })
 		file, hasFile := signer.(*keygenSigner)
 		isChosen := name != "" && name == f.Default && touch != client.Verified
@@ -210,10 +216,11 @@ func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touc
 		} else {
 			last = append(last, signer)
 		}
-		if len(keys) == 0 { // looking further would start MoreSockets
+		if len(keys) == 0 { // all found, so avoid the slow MoreSockets
 			break
 		}
 	}
+
 	all := append(first, last...)
 	if len(all) == 0 {
 		return nil, broker.Refusef(broker.Denied, fileHint,

@@ -24,22 +24,23 @@ import (
 	"pim-ssh/certs"
 )
 
-// Grants keeps the keys and certificates of a person's grants where ssh clients find them: in the runtime directory,
-// and in the ssh-agent if that takes them.
+// Grants stores the keys and certificates of a user's grants where ssh clients find them: in the runtime directory, and
+// in the ssh-agent if it accepts them.
 //
-// pim-ssh makes a new key for each request, which opens nothing after its window. The directory is in memory on most
-// machines and goes with the login. A lost key costs one more signature: `pim-ssh cert` names a new one.
+// pim-ssh creates a new key for each request, which is useless once the grant expires. On most machines the runtime
+// directory is in memory and is deleted at logout. If a key is lost, `pim-ssh cert` replaces it at the cost of one more
+// signature.
 type Grants struct {
 	*client.Client
-	Dir        func() (string, error) // the runtime directory, made if need be
+	Dir        func() (string, error) // returns the runtime directory, creating it if needed
 	SavedHosts func(prefix string) []hoststore.Summary
-	Socket     string // of the ssh-agent; "": none is running
+	Socket     string // the ssh-agent's socket, or "" if none is running
 }
 
-// InAgent is where Put and Certificate say that a certificate is, when the ssh-agent has it.
+// InAgent is the location that Put and Certificate return for a certificate that is in the ssh-agent.
 const InAgent = "ssh-agent"
 
-// Suffixes of the files beside a private key: its certificate, and the dossier that proves the grant.
+// Suffixes of the files that are stored next to a private key: its certificate and the grant proof.
 const (
 	CertificateSuffix = "-cert.pub"
 	dossierSuffix     = ".dossier"
@@ -64,7 +65,8 @@ func (g Grants) SaveKey(stem broker.Stem, private crypto.Signer) error {
 	return atomicfile.WriteNoDirSync(path, pem.EncodeToMemory(block), 0o600)
 }
 
-// SavedKey reads what SaveKey wrote; nil without an error when there is none, or it is damaged: a new key replaces it.
+// SavedKey reads the key that SaveKey wrote. It returns nil and no error if the key is missing or damaged, so that the
+// caller can create a new one.
 func (g Grants) SavedKey(stem broker.Stem) (crypto.Signer, error) {
 	path, err := g.KeyPath(stem)
 	if err != nil {
@@ -80,23 +82,27 @@ func (g Grants) SavedKey(stem broker.Stem) (crypto.Signer, error) {
 	return parseKey(data), nil
 }
 
-// checksum is for the comment in a key's file. It spares each login the 2 ms that deriving an Ed25519 public key takes.
+// checksum returns a hash that is stored in the key file's comment. With it, parseKey can detect damage without
+// deriving the Ed25519 public key, which would add 2 ms to each login.
 func checksum(private crypto.Signer) string {
-	key, _ := private.(ed25519.PrivateKey) // parsing checks the other types
+	key, _ := private.(ed25519.PrivateKey) // other key types are validated when parsed
 	return statement.HashOf(key).String()
 }
 
-// parseKey returns nil for a damaged key. The format has no checksum, so a key whose halves do not match still parses.
+// parseKey parses a private key, and returns nil if it is damaged. OpenSSH's format has no checksum, so parsing alone
+// does not notice that the public and private halves do not match.
 func parseKey(data []byte) crypto.Signer {
 	private, err := statement.ParsePrivateKey(data)
 	if err != nil {
 		return nil
 	}
+
 	block, _ := pem.Decode(data)
 	public, _ := ssh.NewPublicKey(private.Public())
-	if bytes.Count(block.Bytes, public.Marshal()) != 2 { // ssh compares the two copies in the file
+	if bytes.Count(block.Bytes, public.Marshal()) != 2 { // ssh requires both copies of the public key to match
 		return nil
 	}
+
 	if bytes.Contains(block.Bytes, []byte(checksum(private))) {
 		return private
 	}
@@ -106,7 +112,7 @@ func parseKey(data []byte) crypto.Signer {
 	return private
 }
 
-// SaveDossier saves what proves a grant, so that `pim-ssh ssh` needs no broker while the certificate lasts.
+// SaveDossier saves a grant proof, so that `pim-ssh ssh` needs no broker while the certificate is valid.
 func (g Grants) SaveDossier(dossier broker.Dossier) error {
 	path, err := g.KeyPath(dossier.Stem())
 	if err != nil {
@@ -128,8 +134,8 @@ func readDossier(path string) (dossier broker.Dossier, err error) {
 	return dossier, err
 }
 
-// Saved verifies again what SaveDossier wrote. It leaves out what proves no grant of the person's, and removes what is
-// over.
+// Saved reads and verifies the grant proofs that SaveDossier wrote. It skips proofs that are invalid or belong to
+// another user, and deletes the files of expired grants.
 func (g Grants) Saved() ([]client.Request, error) {
 	dir, err := g.Dir()
 	if err != nil {
@@ -139,6 +145,7 @@ func (g Grants) Saved() ([]client.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var saved []client.Request
 	for _, path := range paths {
 		dossier, err := readDossier(path)
@@ -158,14 +165,15 @@ func (g Grants) Saved() ([]client.Request, error) {
 	return saved, nil
 }
 
-// Put puts a key with its certificate into the runtime directory, and if it is told so into the ssh-agent. It returns
-// InAgent, or else the path of the key.
+// Put saves a key and its certificate in the runtime directory, and also loads them into the ssh-agent if intoAgent is
+// set. It returns InAgent if they were loaded, and otherwise the key's path.
 func (g Grants) Put(grant broker.Grant, private crypto.Signer, certificate *ssh.Certificate,
 	intoAgent bool) (string, error) {
 	path, err := g.KeyPath(grant.Stem)
 	if err != nil {
 		return "", err
 	}
+
 	if err := g.SaveKey(grant.Stem, private); err != nil {
 		return "", err
 	}
@@ -173,6 +181,7 @@ func (g Grants) Put(grant broker.Grant, private crypto.Signer, certificate *ssh.
 	if err := atomicfile.WriteNoDirSync(path+CertificateSuffix, line, 0o600); err != nil {
 		return "", err
 	}
+
 	_ = g.RemoveFromAgent(grant.Stem) // ssh would offer an outdated certificate first
 	if intoAgent && g.loadIntoAgent(grant, private, certificate) {
 		path = InAgent
@@ -180,7 +189,8 @@ func (g Grants) Put(grant broker.Grant, private crypto.Signer, certificate *ssh.
 	return path, g.LinkLogins()
 }
 
-// loadIntoAgent reports whether the ssh-agent has the certificate afterwards. Some say yes and keep only the key.
+// loadIntoAgent loads a certificate into the ssh-agent and reports whether it is really there. Some ssh-agents report
+// success but keep only the key.
 func (g Grants) loadIntoAgent(grant broker.Grant, private crypto.Signer, certificate *ssh.Certificate) bool {
 	if storesKeys(g.Socket) {
 		return false
@@ -197,7 +207,8 @@ func (g Grants) loadIntoAgent(grant broker.Grant, private crypto.Signer, certifi
 	return err == nil && len(held) > 0
 }
 
-// storesKeys recognises gpg-agent and the agent of Windows. They would keep every grant's key on the disk for ever.
+// storesKeys reports whether the socket belongs to gpg-agent or the Windows ssh-agent. Both would keep every grant's
+// key on disk for ever.
 func storesKeys(socket string) bool {
 	if isNamedPipe(socket) {
 		return true
@@ -206,8 +217,7 @@ func storesKeys(socket string) bool {
 	return err == nil && filepath.Base(target) == "S.gpg-agent.ssh"
 }
 
-// Certificate returns a certificate of the grant that ssh can use now, and where it is, as Put says it; nil when there
-// is none.
+// Certificate returns a certificate for the grant that ssh can use now, or nil. where is InAgent or the key's path.
 func (g Grants) Certificate(grant broker.Grant) (certificate *ssh.Certificate, where string) {
 	if agent, err := DialAgent(g.Socket); err == nil {
 		defer agent.Close()
@@ -221,7 +231,7 @@ func (g Grants) Certificate(grant broker.Grant) (certificate *ssh.Certificate, w
 	return g.CertificateInFile(grant)
 }
 
-// CertificateInFile is Certificate for the runtime directory alone.
+// CertificateInFile is like Certificate, but looks only in the runtime directory.
 func (g Grants) CertificateInFile(grant broker.Grant) (certificate *ssh.Certificate, keyPath string) {
 	path, err := g.KeyPath(grant.Stem)
 	if err != nil {
@@ -234,7 +244,8 @@ func (g Grants) CertificateInFile(grant broker.Grant) (certificate *ssh.Certific
 	return certificate, path
 }
 
-// fits is false also for a certificate from before the role permitted more, so that a new one is collected.
+// fits reports whether a certificate is valid for the grant. It rejects a certificate that was issued before the role
+// gained a permission, so that a new one is fetched.
 func (g Grants) fits(grant broker.Grant, certificate *ssh.Certificate) bool {
 	return g.CheckCertificate(grant, certificate, grant.Keys...) == nil &&
 		len(certificate.Extensions) > len(grant.Permit)
@@ -253,13 +264,15 @@ func ReadCertificate(keyPath string) (*ssh.Certificate, error) {
 	return certs.Parse(line)
 }
 
-// RemoveEnded removes the keys and certificates whose grants are over, as a broker says: ssh offers every one it finds,
-// and a server accepts few attempts. Where the broker is wrong, `pim-ssh cert` collects the certificate again.
+// RemoveEnded removes the keys and certificates of grants that a broker reports as ended. This matters because ssh
+// offers every key that it finds, and servers allow only a few attempts. If the broker is wrong, `pim-ssh cert` fetches
+// the certificate again.
 func (g Grants) RemoveEnded(ctx context.Context) error {
 	held, err := g.heldPrincipals()
 	if err != nil || len(held) == 0 {
 		return err
 	}
+
 	reads, err := g.API(ctx)
 	if err != nil {
 		return err
@@ -279,6 +292,7 @@ func (g Grants) RemoveEnded(ctx context.Context) error {
 			return nil
 		}
 	}
+
 	for principal := range held {
 		if stem, invalid := broker.ParsePrincipal(principal); invalid == nil {
 			err = errors.Join(err, g.Remove(stem))
@@ -308,8 +322,9 @@ func (g Grants) Remove(stem broker.Stem) error {
 	return errors.Join(g.RemoveFromAgent(stem), g.removeFiles(stem), g.LinkLogins())
 }
 
-// RemoveSignedOut removes the keys that a sign-in asked for, once the client has forgotten it. It returns their grants.
-// The grants of the listed person who joined stay, and so do those of other deployments.
+// RemoveSignedOut removes the keys of grants that were requested with an SSO session, and returns their IDs. Call it
+// after the client has forgotten the session. It keeps the grants of the user who joined with a listed key, and those
+// of other deployments.
 func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 	dir, err := g.Dir()
 	if err != nil {
@@ -326,8 +341,9 @@ func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 	return removed, err
 }
 
-// isSignedOut verifies nothing: a key must go also when the provider's keys are no longer here. A request that waits has
-// no dossier yet; it can be a listed person's only if one has joined.
+// isSignedOut reports whether logout should delete a grant's key. It does not verify the grant proof, because the key
+// must be deleted even if the identity provider's keys are no longer available. A pending request has no proof yet, so
+// its key is kept only if a listed user has joined and may own it.
 func (g Grants) isSignedOut(keyPath string) bool {
 	dossier, err := readDossier(keyPath + dossierSuffix)
 	if err != nil {
@@ -354,7 +370,8 @@ func (g Grants) RemoveFromAgent(stem broker.Stem) error {
 // CertificateType returns the type of the certificates for the keys that pim-ssh makes.
 func (g Grants) CertificateType() string { return g.Policy().GrantKeyType().CertificateAlgorithm() }
 
-// AgentHasOnlyGrants reports whether the ssh-agent has certificates of CertificateType, and all of them are of grants.
+// AgentHasOnlyGrants reports whether the ssh-agent has certificates of CertificateType, and all of them belong to
+// grants.
 func (g Grants) AgentHasOnlyGrants() bool {
 	agent, err := DialAgent(g.Socket)
 	if err != nil {

@@ -17,11 +17,11 @@ var (
 	includeLine       = text.LazyRegexp(`(?im)^[ \t]*Include[ \t=]`)
 )
 
-// IdentityAgents returns the sockets that IdentityAgent names: anywhere in ~/.ssh/config, and for all hosts in the
-// files that it includes. ssh itself reads quotes, ~ and tokens.
+// IdentityAgents returns the sockets of all IdentityAgent lines in ~/.ssh/config, and of those in included files that
+// apply to all hosts. It runs ssh to expand quotes, ~ and % tokens.
 func IdentityAgents(getenv func(string) string) []string {
 	path := filepath.Join(getenv("HOME"), ".ssh", "config")
-	config, _ := os.ReadFile(path) // a file that cannot be read names no agent
+	config, _ := os.ReadFile(path) // treat an unreadable file as empty
 	var named []string
 	if includeLine().Match(config) {
 		named = append(named, identityAgentBy("-F", path))
@@ -29,6 +29,7 @@ func IdentityAgents(getenv func(string) string) []string {
 	for _, line := range identityAgentLine().FindAllSubmatch(config, -1) {
 		named = append(named, identityAgentBy("-F", "none", "-o", "IdentityAgent "+string(line[1])))
 	}
+
 	var sockets []string
 	nothingNew := []string{"", "none", "SSH_AUTH_SOCK", getenv("SSH_AUTH_SOCK")}
 	for _, socket := range named {
@@ -44,7 +45,7 @@ func IdentityAgents(getenv func(string) string) []string {
 
 // identityAgentBy returns the IdentityAgent that ssh takes from these options, or "".
 func identityAgentBy(options ...string) string {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second) // the person's Match exec may hang
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second) // the user's Match exec may hang
 	defer cancel()
 	ssh := exec.CommandContext(ctx, "ssh", append(options, "-T", "-G", "pim-ssh.invalid")...)
 	ssh.WaitDelay = time.Second

@@ -20,6 +20,7 @@ func (f Finder) Keygen(ctx context.Context, mayAsk bool, input []byte, args ...s
 	cmd.Stdin = bytes.NewReader(input)
 	cmd.Stderr = &complaint
 	cmd.Env = append(os.Environ(), "SSH_AUTH_SOCK=") // the caller has already tried the ssh-agent
+
 	// Without a terminal and without "force", ssh-keygen sends the first line of its input to the device as the PIN,
 	// which uses up an attempt. When an askpass program fails or is missing, it sends no PIN.
 	switch {
@@ -28,9 +29,11 @@ func (f Finder) Keygen(ctx context.Context, mayAsk bool, input []byte, args ...s
 		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=force", "SSH_ASKPASS=false")
 	case !term.HasTTY():
 		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=force")
-	case os.Getenv("SSH_ASKPASS_REQUIRE") == "": // with a display it would use an askpass, even one that is not installed
+	// If there is a display, ssh-keygen would otherwise try an askpass program, even if none is installed.
+	case os.Getenv("SSH_ASKPASS_REQUIRE") == "":
 		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=never")
 	}
+
 	output, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("%v: %s", err, strings.Join(strings.Fields(complaint.String()), " "))
@@ -40,7 +43,8 @@ func (f Finder) Keygen(ctx context.Context, mayAsk bool, input []byte, args ...s
 
 var noProvider = text.LazyRegexp(`No FIDO SecurityKeyProvider|security key support not enabled|dlopen failed`)
 
-// KeygenHint returns the next step after an error of Keygen. ssh-keygen has one exit code for all causes.
+// KeygenHint returns the next step to suggest after Keygen fails. It matches the error text, because ssh-keygen uses
+// one exit code for all causes.
 func KeygenHint(err error, otherwise string) string {
 	switch {
 	case noProvider().MatchString(err.Error()):

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// LoginName is the name of the file for an account on a host.
+// LoginName returns the file name, ACCOUNT@HOST, under which LinkLogins links a grant's key.
 func LoginName(account statement.Account, host string) string {
 	return strings.ReplaceAll(string(account), `\`, "+") + "@" + host
 }
@@ -32,6 +32,7 @@ func (g Grants) LinkLogins() error {
 	if err != nil {
 		return err
 	}
+
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		if name := strings.TrimSuffix(entry.Name(), CertificateSuffix); strings.Contains(name, "@") &&
@@ -39,6 +40,7 @@ func (g Grants) LinkLogins() error {
 			err = errors.Join(err, atomicfile.RemoveNoSync(filepath.Join(dir, entry.Name())))
 		}
 	}
+
 	for name, grant := range logins {
 		key := filepath.Join(dir, string(grant.ID))
 		link := filepath.Join(dir, name)
@@ -49,14 +51,14 @@ func (g Grants) LinkLogins() error {
 	return err
 }
 
-// isForeign reports whether a name belongs to an unexpired grant of another deployment. Two share the runtime directory
-// if only XDG_STATE_HOME keeps them apart.
+// isForeign reports whether a link belongs to an unexpired grant of another deployment. Two deployments share the
+// runtime directory if they are separated only by XDG_STATE_HOME.
 func (g Grants) isForeign(link string) bool {
 	certificate, err := ReadCertificate(link)
 	if err != nil || len(certificate.ValidPrincipals) == 0 || certificate.ValidBefore <= uint64(g.Clock()) {
 		return false
 	}
-	// If one of these steps fails, there is no request to open.
+	// These errors can be ignored, because any of them makes statement.Open fail below.
 	stem, _ := broker.ParsePrincipal(certificate.ValidPrincipals[0])
 	path, _ := g.KeyPath(stem)
 	dossier, _ := readDossier(path + dossierSuffix)
@@ -69,19 +71,22 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	if len(saved) == 0 {
 		return nil, err
 	}
+
 	now := g.Clock()
 	slices.SortFunc(saved, func(a, b client.Request) int { return Prefer(*a.Grant, *b.Grant, now) })
 	admitted := func(host statement.HostName) statement.Time {
-		known, _ := g.KnownHosts(string(host)) // without it no grant counts as void
+		known, _ := g.KnownHosts(string(host)) // on error the time is zero, so no grant is replaced
 		return known[host].Token.AdmittedAt()
 	}
+
 	logins := map[string]*broker.Grant{}
 	for _, r := range saved {
 		if certificate, _ := g.CertificateInFile(*r.Grant); certificate == nil {
 			continue
 		}
 		for name, host := range loginNames(r.Grant, g.HostsOf(*r.Grant)) {
-			// Verifying the hosts takes time, so it is done only where a newer grant could take the name.
+			// A grant that predates the host's admission does not work there, so a newer grant takes over the name.
+			// admitted is slow because it verifies the host, so it is called last.
 			if other := logins[name]; other == nil ||
 				(other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < admitted(host)) {
 				logins[name] = r.Grant
@@ -91,7 +96,7 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	return logins, err
 }
 
-// HostsOf is GrantedHosts without verifying the saved hosts again.
+// HostsOf returns the hosts that a grant covers. Unlike GrantedHosts, it does not verify the saved hosts again.
 func (g Grants) HostsOf(grant broker.Grant) (names []statement.HostName) {
 	if !grant.HasOpenHosts() {
 		return grant.Hosts
@@ -104,7 +109,7 @@ func (g Grants) HostsOf(grant broker.Grant) (names []statement.HostName) {
 	return names
 }
 
-// loginNames returns the names of a grant's logins, each with its host.
+// loginNames maps each ACCOUNT@HOST name of a grant to its host.
 func loginNames(grant *broker.Grant, hosts []statement.HostName) map[string]statement.HostName {
 	names := map[string]statement.HostName{}
 	for _, host := range hosts {

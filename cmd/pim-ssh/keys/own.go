@@ -18,8 +18,8 @@ import (
 
 // Wanted describes the key that a user is about to have listed in the policy.
 type Wanted struct {
-	Name         string                   // of the key that the user chose, as Finder names keys; "" is any
-	Touch        client.Touch             // unless it is NoTouch, the key is a security key that can show it
+	Name         string                   // the key that the user chose (see Finder); "" means any
+	Touch        client.Touch             // anything but NoTouch requires a security key that supports it
 	Taken        func(statement.Key) bool // reports the keys that cannot be used; may be nil
 	NoPassphrase bool                     // create a key without asking for a passphrase
 }
@@ -27,11 +27,12 @@ type Wanted struct {
 // Own is one of the user's keys.
 type Own struct {
 	Key  statement.Key
-	Name string // by which a Finder finds it from any directory
+	Name string // a key name (see Finder) that works from any working directory
 }
 
-// keyKinds lists, for each touch, the files in ~/.ssh that may hold such a key, and ssh-keygen's options for creating the
-// first of them. A public key does not show whether it asks for a PIN, so only our own file counts for that.
+// keyKinds lists, for each touch requirement, the files in ~/.ssh that may hold a suitable key, and ssh-keygen's
+// options for creating the first of them. A public key does not show whether it requires a PIN, so only the file that
+// pim-ssh creates is accepted for client.Verified.
 var keyKinds = map[client.Touch]struct{ files, options []string }{
 	client.NoTouch:  {[]string{"id_ed25519", "id_ecdsa", "id_rsa"}, []string{"-t", "ed25519"}},
 	client.Touched:  {[]string{"id_ed25519_sk", "id_ecdsa_sk", pinKeyFile}, []string{"-t", "ed25519-sk"}},
@@ -59,9 +60,10 @@ func (f Finder) Own(ctx context.Context, w Wanted) (Own, error) {
 	if !filepath.IsAbs(f.Home) {
 		return Own{}, broker.Refusef(broker.Invalid, "export HOME=…, or add --key FILE", "HOME is not set to an absolute path")
 	}
+
 	kind := keyKinds[w.Touch]
 	dir := filepath.Join(f.Home, ".ssh")
-	held, _ := f.InAgent() // without an ssh-agent, none
+	held, _ := f.InAgent() // empty if no ssh-agent is running
 	var found []Own
 	for _, name := range kind.files {
 		file, err := OpenFile(ctx, f.Term, filepath.Join(dir, name))
@@ -74,11 +76,13 @@ func (f Finder) Own(ctx context.Context, w Wanted) (Own, error) {
 			found = append(found, Own{key, key.Fingerprint()})
 		}
 	}
+
 	for _, own := range found {
 		if own.Key.SecurityKey() == (w.Touch != client.NoTouch) && !w.isTaken(own.Key) {
 			return own, nil
 		}
 	}
+
 	w.Name = filepath.Join(dir, kind.files[0])
 	if err := f.create(ctx, w, kind.options); err != nil {
 		return Own{}, err
@@ -93,7 +97,7 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// named returns the key of that name, if it is suitable.
+// named returns the key that w.Name refers to, if it is suitable.
 func (f Finder) named(ctx context.Context, w Wanted) (Own, error) {
 	own, err := f.lookUp(ctx, w.Name)
 	switch {
@@ -108,9 +112,9 @@ func (f Finder) named(ctx context.Context, w Wanted) (Own, error) {
 	return own, nil
 }
 
-// lookUp finds a key by its name. A public key counts only if its private key is here too.
+// lookUp finds a key by its name. The private key must be available, in a file or in the ssh-agent.
 func (f Finder) lookUp(ctx context.Context, name string) (Own, error) {
-	held, _ := f.InAgent() // without an ssh-agent, none
+	held, _ := f.InAgent() // empty if no ssh-agent is running
 	if strings.HasPrefix(name, "SHA256:") {
 		for key := range held {
 			if key.Fingerprint() == name {
@@ -119,6 +123,7 @@ func (f Finder) lookUp(ctx context.Context, name string) (Own, error) {
 		}
 		return Own{}, broker.Refusef(broker.Missing, "ssh-add -l", "key %s is not in the ssh-agent", name)
 	}
+
 	path, err := filepath.Abs(name)
 	if err != nil {
 		return Own{}, err
@@ -134,7 +139,7 @@ func (f Finder) lookUp(ctx context.Context, name string) (Own, error) {
 	return Own{file.Key, file.Path}, nil
 }
 
-// create has ssh-keygen write the file w.Name. It asks for the passphrase, the PIN and the touch itself.
+// create runs ssh-keygen to create the key file w.Name. ssh-keygen prompts for the passphrase, PIN and touch.
 func (f Finder) create(ctx context.Context, w Wanted, options []string) error {
 	if exists(w.Name) || exists(w.Name+".pub") {
 		return broker.Refusef(broker.Invalid, "create another key with ssh-keygen "+strings.Join(options, " ")+
@@ -143,11 +148,13 @@ func (f Finder) create(ctx context.Context, w Wanted, options []string) error {
 	if err := os.MkdirAll(filepath.Dir(w.Name), 0o700); err != nil {
 		return err
 	}
+
 	args := append([]string{"-q", "-f", w.Name}, options...)
 	// The file of a security key is useless without the device, so it needs no passphrase.
 	if w.NoPassphrase || w.Touch != client.NoTouch || f.NoInput || !term.IsTerminal(os.Stderr) {
 		args = append(args, "-N", "")
 	}
+
 	hint := "create a key with ssh-keygen, and add --key FILE"
 	if w.Touch == client.NoTouch {
 		f.Term.Info("creating an SSH key for you: %s", w.Name)

@@ -18,10 +18,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// securityKeys signs with the first of a user's security keys that is plugged in. Only trying finds that out: a device
-// hides a key that requires a PIN until it has been given the PIN. It is a client.PayloadSigner.
+// securityKeys signs with the first of a user's security keys that is plugged in. It has to try each key, because a
+// device hides a PIN-protected key until it is given the PIN. It implements client.PayloadSigner.
 type securityKeys struct {
-	ssh.Signer // the first of all
+	ssh.Signer // the same as all[0]
 	all        []ssh.Signer
 	touch      client.Touch
 }
@@ -56,20 +56,21 @@ func requiresPIN(file []byte, public ssh.PublicKey) bool {
 	return len(parts) == 3 && len(parts[2]) > 0 && parts[2][0]&verifyRequired != 0
 }
 
-// keygenSigner signs with the file of a security key: ssh-keygen does it, and asks for PIN and touch. An ssh-agent that
-// holds the key is tried first; without an askpass it cannot ask for a PIN. It is a client.PayloadSigner.
+// keygenSigner signs with a security key's file by running ssh-keygen, which prompts for the PIN and touch. An
+// ssh-agent that holds the key is tried first, but cannot prompt for a PIN without an askpass program. It implements
+// client.PayloadSigner.
 type keygenSigner struct {
 	path    string
-	content []byte // of the file
+	content []byte // the contents of the file at path
 	public  ssh.PublicKey
-	inAgent ssh.Signer // nil: no ssh-agent holds it
+	inAgent ssh.Signer // nil if no ssh-agent holds the key
 	finder  Finder
 }
 
 // PublicKey returns the public half.
 func (k *keygenSigner) PublicKey() ssh.PublicKey { return k.public }
 
-// Sign needs the ssh-agent: ssh-keygen signs whole statements only.
+// Sign signs raw data. This needs the ssh-agent, because ssh-keygen can only sign whole statements.
 func (k *keygenSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, error) {
 	if k.inAgent != nil {
 		return k.inAgent.Sign(random, data)
@@ -78,15 +79,16 @@ func (k *keygenSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, erro
 		"the security key %s must be in an ssh-agent to sign this", k.path)
 }
 
-// SignPayload has ssh-keygen sign bytes as they are, and verifies the result.
+// SignPayload signs the exact payload with the ssh-agent or else ssh-keygen, whose signature it verifies.
 func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, payload []byte) (statement.Proof, error) {
 	if k.inAgent != nil {
 		if proof, err := statement.SignPayload(kind, payload, k.inAgent); err == nil {
 			return proof, nil
 		}
 	}
+
 	path := k.path
-	// OpenSSH refuses a file that others can read, and on a USB stick chmod cannot change that.
+	// OpenSSH refuses a key file that others can read. chmod cannot fix that on a USB stick, so use a private copy.
 	if info, err := os.Stat(path); err == nil && info.Mode()&0o077 != 0 {
 		private, err := os.CreateTemp("", filepath.Base(path))
 		if err != nil {
@@ -94,12 +96,13 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 		}
 		path = private.Name()
 		defer os.Remove(path)
-		private.Write(k.content) // ssh-keygen refuses an incomplete copy
+		private.Write(k.content) // if this fails, ssh-keygen rejects the incomplete copy
 		private.Close()
 	}
+
 	args := []string{"-Y", "sign", "-q", "-f", path, "-n", kind.Namespace()}
 	k.finder.Term.Info("trying %s: if asked, enter the PIN of the security key that is plugged in; touch it when it blinks", k.path)
-	// ssh-keygen would ask for the PIN before it looks for a device.
+	// Try without prompting first, because ssh-keygen would ask for the PIN even if no device is plugged in.
 	armoured, err := k.finder.Keygen(ctx, false, payload, args...)
 	if lacksSecret(err) {
 		armoured, err = k.finder.Keygen(ctx, true, payload, args...)
@@ -108,6 +111,7 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 		return statement.Proof{}, broker.Refusef(broker.Denied, KeygenHint(err, "plug in the security key, and touch it when it blinks"),
 			"ssh-keygen failed to sign with %s: %v", k.path, err)
 	}
+
 	signature, err := sshsig.Unarmor(armoured)
 	if err != nil {
 		return statement.Proof{}, fmt.Errorf("cannot parse the signature that ssh-keygen created with %s: %w", k.path, err)

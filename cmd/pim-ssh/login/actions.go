@@ -19,17 +19,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// GitHub Actions and Forgejo tell a job in these where it gets tokens.
+// GitHub Actions and Forgejo set these environment variables to tell a job how to get OIDC tokens.
 const (
 	actionsURL    = "ACTIONS_ID_TOKEN_REQUEST_URL"
 	actionsBearer = "ACTIONS_ID_TOKEN_REQUEST_TOKEN"
 )
 
-// actionsPauses lie between the tries while the service is down, so that a short outage fails no job.
+// actionsPauses are the delays between retries of the token service, so that a short outage does not fail the job.
 var actionsPauses = []time.Duration{100 * time.Millisecond, time.Second, 4 * time.Second}
 
 // actionsSalt returns the salt for a job's key. The runner gives all steps of a job the same secret bearer token, so a
-// later step can recognise the job's sign-in by its salt, and never takes another job's for its own.
+// later step can use the salt to tell its own job's login from another job's.
 func actionsSalt(bearer string, key statement.Key) string {
 	mac := hmac.New(sha256.New, []byte(bearer))
 	mac.Write([]byte("pim-ssh-job-salt " + key))
@@ -48,6 +48,7 @@ func actionsToken(ctx context.Context, getenv func(string) string, p *provider, 
 	case !isHTTPS(address):
 		return "", cli.Invalid("configure the CI server to use TLS", "%s is not an https URL", actionsURL)
 	}
+
 	separator := "?"
 	if strings.Contains(address, "?") {
 		separator = "&"
@@ -58,6 +59,7 @@ func actionsToken(ctx context.Context, getenv func(string) string, p *provider, 
 	}
 	request.Header.Set("Authorization", "Bearer "+bearer)
 	request.Header.Set("Accept", "application/json")
+
 	answer, err := doPatiently(p.client, request)
 	var token string
 	if err == nil {
@@ -70,7 +72,8 @@ func actionsToken(ctx context.Context, getenv func(string) string, p *provider, 
 	return token, nil
 }
 
-// doPatiently also retries after a 403, which GitHub sends for a moment to a job that has just left a queue.
+// doPatiently sends a request and retries on errors. It also retries on 403, which GitHub briefly returns to a job that
+// has just left a queue.
 func doPatiently(client *http.Client, request *http.Request) (*http.Response, error) {
 	for _, pause := range actionsPauses {
 		if answer, err := client.Do(request); err == nil {

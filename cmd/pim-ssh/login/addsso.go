@@ -51,9 +51,11 @@ func AddSSOCommand(env *cli.Env) *cobra.Command {
 				}
 				entry.CA = string(pem)
 			}
+
 			return addSSO(cmd.Context(), env, flags, name, entry, groups, settings)
 		},
 	}
+
 	set := cmd.Flags()
 	set.StringVar(&entry.URL, "url", "", "the identity provider's issuer `URL`")
 	set.StringVar(&entry.Client, "client", "", "the client `ID` of the application that you registered")
@@ -69,8 +71,10 @@ func addSSO(ctx context.Context, env *cli.Env, flags policycmd.EditFlags, name s
 	if err != nil {
 		return err
 	}
+
 	p, err := discover(ctx, name, entry)
-	if refused, is := errors.AsType[*broker.Error](err); is { // its hints are for a provider that is in the policy
+	// Replace discover's hint, which assumes that the provider is already in the policy.
+	if refused, is := errors.AsType[*broker.Error](err); is {
 		return broker.Refusef(refused.Kind, "check --url, and add --ca FILE if the provider uses a private CA; "+
 			"a proxy's CA belongs in this computer's trust store instead", "%w", err)
 	}
@@ -80,6 +84,7 @@ func addSSO(ctx context.Context, env *cli.Env, flags policycmd.EditFlags, name s
 	if err := checkCA(ctx, policy.KeySource{URL: p.says.KeysURL, CA: entry.CA}); err != nil {
 		return err
 	}
+
 	outcome, err := policycmd.Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
 		old, exists := doc.Issuers[name]
 		if exists && (old.URL != entry.URL || old.Client != entry.Client) {
@@ -97,6 +102,7 @@ func addSSO(ctx context.Context, env *cli.Env, flags policycmd.EditFlags, name s
 	if err != nil {
 		return err
 	}
+
 	err = outcome.Print(env)
 	env.Term.Info("no login has been tested yet; to test one, run:")
 	env.Term.Info("pim-ssh login --check %s", outcome.File)

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// browserCommand returns the command that opens an address, or nil where no browser would appear before the person.
+// browserCommand returns the command that opens a URL, or nil if the user would not see the browser.
 func browserCommand(getenv func(string) string, system, address string) []string {
 	// Under WSL, the user's sessions and security keys are in the Windows browser, which xdg-open often does not reach.
 	wsl := getenv("WSL_DISTRO_NAME") != "" && getenv("SSH_CONNECTION") == ""
@@ -69,6 +69,7 @@ func shellWords(line string, separator byte, backslashEscapes bool) (words []str
 			words = append(words, "")
 			inWord = true
 		}
+
 		switch escapes := backslashEscapes && c == '\\' && i+1 < len(line); {
 		case quote == 0 && (c == '"' || c == '\''):
 			quote = c
@@ -81,6 +82,7 @@ func shellWords(line string, separator byte, backslashEscapes bool) (words []str
 			words[len(words)-1] += line[i : i+1]
 		}
 	}
+
 	if quote != 0 {
 		return nil
 	}
@@ -102,8 +104,8 @@ func withAddress(words []string, address string) []string {
 // maxComplaint is how much of a failed browser's stderr is shown.
 const maxComplaint = 500
 
-// startBrowser runs the command. The channel gets an error if it fails, and nothing otherwise. A browser may outlive
-// this program, so its stderr is a file without a name: a pipe would break under it.
+// startBrowser runs the command in the background. The channel receives a value only if it fails. The browser's stderr
+// goes to an unlinked file, because the browser may outlive this program, and a pipe would then break.
 func startBrowser(words []string) <-chan error {
 	failed := make(chan error, 1)
 	cmd := exec.Command(words[0], words[1:]...)
@@ -122,19 +124,20 @@ func startBrowser(words []string) <-chan error {
 }
 
 func complaint(stderr *os.File) string {
-	said, _ := io.ReadAll(io.NewSectionReader(stderr, 0, 4*maxComplaint)) // the exit status says enough without it
+	said, _ := io.ReadAll(io.NewSectionReader(stderr, 0, 4*maxComplaint)) // on error, only the exit status is shown
 	if words := strings.Fields(string(said)); len(words) > 0 {
 		return ": " + text.Shorten(strings.Join(words, " "), maxComplaint)
 	}
 	return ""
 }
 
-// OpenBrowser opens an address in the person's browser, and reports whether there is one. It warns if that fails.
+// OpenBrowser opens a URL in the user's browser, and reports whether a browser is available. It warns if the browser
+// fails.
 func OpenBrowser(env *cli.Env, address string) bool {
 	command := browserCommand(env.Getenv, runtime.GOOS, address)
 	if command == nil {
 		return false
 	}
-	go func() { env.Term.Warn("%s", <-startBrowser(command)) }() // ends with the process at the latest
+	go func() { env.Term.Warn("%s", <-startBrowser(command)) }() // blocks until exit if the browser succeeds
 	return true
 }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// detach keeps a Ctrl-C at our terminal from closing the person's browser.
+// detach keeps a Ctrl-C at our terminal from closing the user's browser.
 func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
 
 func unnamedFile() (*os.File, error) {

@@ -21,21 +21,21 @@ var usualPorts = []int{7480, 7481, 7482}
 
 const callbackPath = "/callback"
 
-// callback is the page on loopback to which the provider sends the browser back.
+// callback is the loopback HTTP server to which the identity provider redirects the browser.
 type callback struct {
 	port   int
 	server *http.Server
 	state  string
 
-	browserWaits bool // the answer was taken from answers, not pasted
+	browserWaits bool // the answer came over HTTP rather than being pasted, so a browser expects a page
 
-	answers chan url.Values // the provider's answer; taken once
-	page    chan string     // what the browser that brought it is told
-	shown   chan struct{}   // closed when that is written
+	answers chan url.Values // the query of the provider's redirect; received only once
+	page    chan string     // the text to send to the waiting browser
+	shown   chan struct{}   // closed once that text has been sent
 	closed  chan struct{}
 }
 
-// listen serves the page at a port, or with 0 at the first usual one that is free, else at any.
+// listen starts the callback server on a port. If port is 0, it tries usualPorts and then any free port.
 func listen(port int, state string) (*callback, error) {
 	ports := []int{port}
 	if port == 0 {
@@ -59,7 +59,7 @@ func serve(listener net.Listener, state string) *callback {
 	mux.HandleFunc("GET "+callbackPath, c.receive)
 	c.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second,
 		MaxHeaderBytes: 64 << 10, ErrorLog: log.New(io.Discard, "", 0)}
-	go c.server.Serve(listener) // until close
+	go c.server.Serve(listener) // runs until c.close is called
 	return c
 }
 
@@ -67,8 +67,8 @@ func (c *callback) address() string {
 	return fmt.Sprintf("http://127.0.0.1:%d%s", c.port, callbackPath)
 }
 
-// receive hands on the first answer that has our state. Any web page can send a browser here, so another request does
-// not end the sign-in.
+// receive passes on the first redirect that has this login's state parameter. Other requests do not abort the login,
+// because any web page can send a browser here.
 func (c *callback) receive(w http.ResponseWriter, r *http.Request) {
 	answer := r.URL.Query()
 	if !c.hasState(answer) {
@@ -88,10 +88,10 @@ func (c *callback) hasState(answer url.Values) bool {
 	return subtle.ConstantTimeCompare([]byte(answer.Get("state")), []byte(c.state)) == 1
 }
 
-// pastedQuery ignores what surrounds a pasted URL, such as quotes, a fragment or stray keys.
+// pastedQuery extracts the query from a pasted callback URL, ignoring quotes, a fragment and stray keystrokes.
 var pastedQuery = regexp.MustCompile(`.*` + callbackPath + `\?([^#"<>\s[:cntrl:]]*)`)
 
-// parsePasted returns the provider's answer in a line with the callback's URL, if it belongs to this login.
+// parsePasted returns the query of a pasted callback URL, and whether it belongs to this login.
 func (c *callback) parsePasted(line string) (url.Values, bool) {
 	match := pastedQuery.FindStringSubmatch(line)
 	if match == nil {
@@ -101,7 +101,7 @@ func (c *callback) parsePasted(line string) (url.Values, bool) {
 	return answer, c.hasState(answer)
 }
 
-// reply tells the result to the browser whose answer was taken.
+// reply sends the result page to the waiting browser, if there is one.
 func (c *callback) reply(page string) {
 	if !c.browserWaits {
 		return
@@ -118,7 +118,7 @@ func (c *callback) close() {
 	c.server.Close()
 }
 
-// show writes plain text, in which nothing from the provider can run.
+// show writes a page as plain text, so that text from the provider cannot run as a script.
 func show(w http.ResponseWriter, status int, page string) {
 	page += "\n"
 	for name, value := range map[string]string{"Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store",
@@ -127,5 +127,5 @@ func show(w http.ResponseWriter, status int, page string) {
 	}
 	w.WriteHeader(status)
 	io.WriteString(w, page)
-	_ = http.NewResponseController(w).Flush() // the terminal says the same
+	_ = http.NewResponseController(w).Flush() // if this fails, the terminal still shows the result
 }

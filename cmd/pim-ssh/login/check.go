@@ -18,7 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// check signs in once with a key that it throws away, and reports what hosts would make of it.
+// check implements login --check. It logs in with a throwaway key, and reports whether hosts would accept the token.
 func check(ctx context.Context, env *cli.Env, o options) error {
 	doc, err := policyToCheck(ctx, env, o.file)
 	if err != nil {
@@ -28,6 +28,7 @@ func check(ctx context.Context, env *cli.Env, o options) error {
 	if err != nil {
 		return err
 	}
+
 	r := &report{Issuer: name}
 	if err := r.examine(ctx, env, doc, o.browsing); err != nil {
 		if ctx.Err() != nil {
@@ -35,11 +36,13 @@ func check(ctx context.Context, env *cli.Env, o options) error {
 		}
 		r.refused("provider", err)
 	}
+
 	if env.JSON() {
 		err = env.Term.JSON(r)
 	} else {
 		r.print(env)
 	}
+
 	if len(r.Problems) > 0 {
 		return cli.Invalid("", "the SSO configuration for %s has %s", name, cli.Count(len(r.Problems), "problem"))
 	}
@@ -51,7 +54,8 @@ func check(ctx context.Context, env *cli.Env, o options) error {
 	return err
 }
 
-// policyToCheck reads a policy.yaml or a chain file, or without one the policy that this account follows.
+// policyToCheck reads a policy.yaml or a signed policy file. If file is empty, it returns the policy of the joined
+// deployment.
 func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Document, error) {
 	if file == "" {
 		c, err := connect(ctx, env, nil, checkHint+" CHAINFILE")
@@ -60,6 +64,7 @@ func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Docu
 		}
 		return c.Policy(), nil
 	}
+
 	data, err := bounded.ReadSigned(file)
 	if err != nil {
 		return nil, cli.Invalid(checkHint+" policy.yaml", "%v", err)
@@ -71,6 +76,7 @@ func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Docu
 		}
 		return &doc, err
 	}
+
 	chain, err := client.ReadChain(data)
 	if err != nil {
 		return nil, cli.Invalid("ask a steward for the signed policy file", "%s: %v", file, err)
@@ -78,12 +84,14 @@ func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Docu
 	return chain.Current(), nil
 }
 
-// examine returns an error for what keeps it from looking further.
+// examine runs the checks and adds their results to r. It returns an error only for a failure that prevents further
+// checks.
 func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document, b browsing) error {
 	p, err := discover(ctx, r.Issuer, doc.Issuers[r.Issuer])
 	if err != nil {
 		return err
 	}
+
 	r.checkDiscovery(p)
 	t := trial{doc: doc, providerKeys: r.fetchKeys(ctx, p), head: statement.Head{SignIn: statement.SignIn{Issuer: r.Issuer}}}
 	r.Keys = len(t.providerKeys)
@@ -91,14 +99,16 @@ func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document
 		r.compareKeys(ctx, p, t)
 		return nil
 	}
+
 	if _, t.key, err = client.NewKey(env.Random); err != nil {
 		return err
 	}
 	if t.head.SignIn.Salt, err = newSalt(env.Random); err != nil {
 		return err
 	}
-	settings, _ := env.ReadSettings() // there are none before joining
+	settings, _ := env.ReadSettings() // empty if the user has not joined yet
 	t.user = settings.Person
+
 	began := env.Clock()
 	flow := codeFlow{provider: p, browsing: b, fresh: true, nonce: statement.Commitment(t.head.Deployment, t.key, t.head.SignIn.Salt)}
 	return flow.run(ctx, env, func(token string) (string, error) {
@@ -111,7 +121,7 @@ func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document
 	})
 }
 
-// refused makes a problem of an error and its hint.
+// refused adds an error to the report as a problem, with the error's hint as the fix.
 func (r *report) refused(about string, err error) {
 	cure := "send this error to the identity provider's administrator"
 	if refusal := new(*broker.Error); errors.As(err, refusal) && (*refusal).Hint != checkHint {
@@ -125,6 +135,7 @@ func (r *report) print(env *cli.Env) {
 	add := func(label, line string) {
 		card.Fields = append(card.Fields, term.Field{Label: label, Lines: cli.NonEmpty(line)})
 	}
+
 	if r.Keys > 0 {
 		add("keys", fmt.Sprint(r.Keys))
 	}
@@ -141,6 +152,7 @@ func (r *report) print(env *cli.Env) {
 		add("lasts", "from "+env.Time(s.At)+" until "+env.Until(s.Until))
 	}
 	env.Term.Card(card)
+
 	for _, one := range r.Problems {
 		env.Term.Result("%s %s: %s\n  try: %s", term.Cell{Text: "problem:", Tone: term.Danger}, one.About, one.Text, env.InProfile(one.Cure))
 	}

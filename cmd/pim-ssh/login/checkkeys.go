@@ -67,6 +67,7 @@ func (r *report) compareListedKeys(ctx context.Context, p *provider, signer idto
 			"provider's keys: %s", quoted(err.Error()))
 		return
 	}
+
 	for _, key := range set.Keys {
 		if !slices.Contains(p.Keys, key) {
 			r.warning("keys", "add it to the policy before the identity provider starts signing with it", "the identity provider's key %q is not in "+

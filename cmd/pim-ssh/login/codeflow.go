@@ -20,12 +20,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// browsing says how the person's browser is reached.
+// browsing holds the options for the browser step of a login.
 type browsing struct {
-	port      int // 0: see listen
+	port      int // the callback port; 0 lets listen choose
 	noBrowser bool
-	maySkip   bool              // with Enter, because Ctrl-C would also end an ssh that has another key to try
-	timeout   statement.Seconds // 0: defaultTimeout
+	maySkip   bool              // let Enter skip the login; Ctrl-C would also kill an ssh that has another key to try
+	timeout   statement.Seconds // 0 means defaultTimeout
 }
 
 const defaultTimeout statement.Seconds = 5 * 60
@@ -39,13 +39,13 @@ type codeFlow struct {
 	fresh  bool              // the user or a role asked for a new authentication
 }
 
-// acceptToken takes an ID token. The browser shows its text or its error.
+// acceptToken handles the ID token from a login. The returned page or error is shown in the browser.
 type acceptToken func(token string) (page string, err error)
 
 var errMFARefused = errors.New("refused the request for MFA")
 
-// run sends the user to the provider. If that refuses the request for MFA, the user can still log in for the roles that
-// need none: only the token decides whether a session counts as MFA.
+// run performs the login. If the provider rejects the request for MFA, it retries without, so that the user can still
+// use roles that need no MFA. This is safe because only the token decides whether a session counts as MFA.
 func (f codeFlow) run(ctx context.Context, env *cli.Env, accept acceptToken) error {
 	err := f.attempt(ctx, env, accept, f.mfaParameters())
 	if errors.Is(err, errMFARefused) {
@@ -66,12 +66,14 @@ func (f codeFlow) attempt(ctx context.Context, env *cli.Env, accept acceptToken,
 	if f.port == 0 && !slices.Contains(usualPorts, back.port) {
 		env.Term.Warn("ports %v are in use, possibly by other logins; the identity provider may reject port %d", usualPorts, back.port)
 	}
+
 	config := f.config(back.address())
 	address := config.AuthCodeURL(state, append(slices.Concat(f.parameters(), mfa), oauth2.S256ChallengeOption(verifier))...)
 	answer, err := f.await(ctx, env, back, address)
 	if err != nil {
 		return err
 	}
+
 	var page string
 	token, err := f.redeem(ctx, config, answer, verifier)
 	if code := answer.Get("error"); len(mfa) > 0 && (code == "unmet_authentication_requirements" || code == "invalid_request") {
@@ -89,12 +91,14 @@ func (f codeFlow) attempt(ctx context.Context, env *cli.Env, accept acceptToken,
 
 func (f codeFlow) config(redirect string) *oauth2.Config {
 	scopes := append([]string{oidc.ScopeOpenID}, cli.Without(f.Scopes, oidc.ScopeOpenID)...)
-	// Left to guess the style, oauth2 sends the code twice, and strict providers void it at the first try.
+	// Without an explicit AuthStyle, oauth2 may send the code twice, and strict providers invalidate it on the first
+	// attempt.
 	return &oauth2.Config{ClientID: f.Client, ClientSecret: f.ClientSecret, RedirectURL: redirect, Scopes: scopes,
 		Endpoint: oauth2.Endpoint{AuthURL: f.says.AuthURL, TokenURL: f.says.TokenURL, AuthStyle: oauth2.AuthStyleInParams}}
 }
 
-// await opens the address and returns what the browser brings back, or what the user pastes from its address bar.
+// await opens the URL in a browser, and returns the query of the provider's redirect. The user can also paste the
+// redirect's URL into the terminal.
 func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, address string) (url.Values, error) {
 	var pasted <-chan string
 	if term.IsTerminal(env.Stderr) {
@@ -102,6 +106,7 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 		defer stop()
 		pasted = lines
 	}
+
 	env.Term.Warn("to log in with %s, open this URL in your browser:\n  %s", f.name, address)
 	var failed <-chan error
 	if command := browserCommand(env.Getenv, runtime.GOOS, address); command != nil && !f.noBrowser {
@@ -115,6 +120,7 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 	} else if failed == nil {
 		sayForwarding(env, back.port)
 	}
+
 	timeout := cmp.Or(f.timeout, defaultTimeout)
 	late := time.NewTimer(timeout.Std())
 	defer late.Stop()
@@ -131,7 +137,7 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 				return answer, nil
 			}
 			env.Term.Warn("that is not the URL that this login is waiting for; copy all of the one that starts with %s", back.address())
-		case err := <-failed: // some report a failure although they opened the URL, such as explorer.exe
+		case err := <-failed: // keep waiting: explorer.exe and others fail even though they opened the URL
 			env.Term.Warn("%s; if no page opened, open the URL yourself", err)
 			if pasted == nil {
 				sayForwarding(env, back.port)
@@ -153,13 +159,14 @@ func sayForwarding(env *cli.Env, port int) {
 // redeem exchanges the code in the provider's answer for the ID token, and drops the other tokens.
 func (f codeFlow) redeem(ctx context.Context, config *oauth2.Config, answer url.Values, verifier string) (string, error) {
 	switch {
-	case answer.Has("iss") && answer.Get("iss") != f.URL: // RFC 9207: never show one provider another's code
+	case answer.Has("iss") && answer.Get("iss") != f.URL: // RFC 9207: never send a code to a provider that did not issue it
 		return "", cli.Denied(checkHint, "the browser returned from %q instead of %s", quoted(answer.Get("iss")), f.name)
 	case answer.Has("error"):
 		return "", f.refusal("the login", answer.Get("error"), answer.Get("error_description"))
 	case answer.Get("code") == "":
 		return "", cli.Invalid(checkHint, "the browser returned from %s without an authorisation code", f.name)
 	}
+
 	tokens, err := config.Exchange(oidc.ClientContext(ctx, f.client), answer.Get("code"), oauth2.VerifierOption(verifier))
 	var refused *oauth2.RetrieveError
 	if errors.As(err, &refused) && refused.ErrorCode != "" {
@@ -168,6 +175,7 @@ func (f codeFlow) redeem(ctx context.Context, config *oauth2.Config, answer url.
 	if err != nil {
 		return "", f.failure("did not exchange the authorisation code for tokens", err)
 	}
+
 	token, _ := tokens.Extra("id_token").(string)
 	if token == "" {
 		return "", cli.Invalid("ask the identity provider's administrator to allow the openid scope for client "+f.Client, "%s did not return an ID token", f.name)
@@ -175,7 +183,7 @@ func (f codeFlow) redeem(ctx context.Context, config *oauth2.Config, answer url.
 	return token, nil
 }
 
-// refusal explains an error of RFC 6749.
+// refusal turns an OAuth error response (RFC 6749) into an error with a hint.
 func (f codeFlow) refusal(what, code, description string) error {
 	said := quoted(strings.TrimSuffix(code+": "+description, ": "))
 	hint := "send this error to the identity provider's administrator"

@@ -10,7 +10,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// readChainFile reads a signed policy file, and returns nil only if none is named. It may be a pipe, so read it once.
+// readChainFile reads a signed policy file. It returns nil data without an error only if path is empty. The file may be
+// a pipe, so callers must read it only once.
 func readChainFile(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
@@ -22,16 +23,18 @@ func readChainFile(path string) ([]byte, error) {
 	return data, nil
 }
 
-// openDeployment opens the deployment of a signed policy, or without one the deployment that this computer has joined.
+// openDeployment joins the deployment of signedPolicy. If that is nil, it opens the deployment that this computer has
+// already joined.
 func openDeployment(env *cli.Env, signedPolicy []byte) (*cli.Connection, error) {
 	if signedPolicy == nil {
 		return env.Offline()
 	}
-	settings, _ := env.ReadSettings() // joining makes them
+	settings, _ := env.ReadSettings() // empty if the user has not joined yet
 	return env.Join(settings, signedPolicy)
 }
 
-// connect opens a deployment, and updates its policy if a broker answers. The command is the hint for a new user.
+// connect opens a deployment, and updates its policy if a broker answers. command is suggested to a user who has not
+// joined yet.
 func connect(ctx context.Context, env *cli.Env, signedPolicy []byte, command string) (*cli.Connection, error) {
 	c, err := openDeployment(env, signedPolicy)
 	if errors.Is(err, client.ErrNotJoined) {

@@ -21,16 +21,16 @@ type report struct {
 	Issuer     statement.IssuerName `json:"issuer"`
 	Keys       int                  `json:"keys"`
 	TokenBytes int                  `json:"token_bytes,omitzero"`
-	Claims     []string             `json:"claims,omitempty"` // their names
+	Claims     []string             `json:"claims,omitempty"` // the names of the token's claims
 	Subject    string               `json:"subject,omitzero"`
-	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // nil: hosts would refuse the token, or there is none
+	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // nil if there is no token, or hosts would refuse it
 	Problems   []remark             `json:"problems"`
 	Warnings   []remark             `json:"warnings"`
 }
 
-// remark is one thing that is wrong, or may be, and what to do about it.
+// remark is a problem or a warning, with its fix.
 type remark struct {
-	About string `json:"about"` // a key of the issuer in the policy, a claim, or: provider, token, clock
+	About string `json:"about"` // a setting under issuers in the policy, a claim, "provider", "token" or "clock"
 	Text  string `json:"text"`
 	Cure  string `json:"cure"`
 }
@@ -55,18 +55,18 @@ func (r *report) checkDiscovery(p *provider) {
 
 const algorithmCure = "configure the identity provider to sign this client's ID tokens with RS256 or ES256"
 
-// trial is a sign-in that is made to be looked at.
+// trial holds the data of the test login that login --check performs.
 type trial struct {
 	doc          *policy.Document
-	head         statement.Head // with the token, made when it arrived
+	head         statement.Head // holds the token; Created is when the token arrived
 	key          statement.Key
 	providerKeys []idtoken.Key
 	took         statement.Seconds
 	user         statement.Person // who has joined on this computer, if anyone
 }
 
-// checkToken names everything that is wrong with a token. The hosts' own check has the last word, so that no token
-// passes here and fails there.
+// checkToken reports everything that is wrong with a token. It finishes with the check that hosts use, so that a token
+// cannot pass here and fail on a host.
 func (r *report) checkToken(t trial) {
 	entry := t.doc.Issuers[r.Issuer]
 	before := len(r.Problems)
@@ -84,6 +84,7 @@ func (r *report) checkToken(t trial) {
 			"be able to log in",
 			r.TokenBytes, statement.MaxToken)
 	}
+
 	r.Claims = slices.Sorted(maps.Keys(token.Claims))
 	r.Subject = token.Text(entry.Subject)
 	_, unsigned := token.Verify(t.providerKeys)
@@ -91,6 +92,7 @@ func (r *report) checkToken(t trial) {
 		r.problem("keys", keysCure, "the token is not signed by any of the keys that the policy "+
 			"has for %s", r.Issuer)
 	}
+
 	r.checkAddressee(entry, token.Claims, statement.Commitment(t.head.Deployment, t.key, t.head.SignIn.Salt))
 	r.checkTimes(entry, token.Claims, t.head.Created, t.took)
 	r.checkNamedClaims(entry, token.Claims)
@@ -102,6 +104,7 @@ func (r *report) checkToken(t trial) {
 		r.warning("provider", "once everyone has release 0.4.0, ask a steward to run: pim-ssh policy renew --upgrade",
 			"the policy has the SSO rules of release 0.3.0, which refuse more kinds of token")
 	}
+
 	signIn, err := claims.ReadSignIn(t.doc, t.head, t.key)
 	switch {
 	case err != nil && len(r.Problems) == before:
@@ -114,7 +117,7 @@ func (r *report) checkToken(t trial) {
 	r.checkListedSubject(t)
 }
 
-// checkListedSubject warns if the policy has another subject for a listed user who may be the one that logged in.
+// checkListedSubject warns if the user who logged in may be a listed user for whom the policy has a different subject.
 func (r *report) checkListedSubject(t trial) {
 	users := []statement.Person{t.user}
 	if r.SignIn != nil {
@@ -125,6 +128,7 @@ func (r *report) checkListedSubject(t trial) {
 		if !isListed || r.Subject == "" || listed == r.Subject {
 			continue
 		}
+
 		fix := fmt.Sprintf("have the identity provider's administrator confirm every listed subject; to correct this one: "+
 			"pim-ssh user add %s --subject %s", user, cli.ShellWord(string(r.Issuer)+"="+r.Subject))
 		r.warning("subject", fix, "the policy lists the subject %q for %s, but the token has %q: if this account is "+
@@ -138,11 +142,12 @@ const keysCure = "correct keys in the policy; for an Entra ID application with i
 
 const groupsCure = "configure the identity provider to send only the groups or app roles that are assigned to this client"
 
-// checkAddressee checks who made the token, for whom, and for which key.
+// checkAddressee checks the token's issuer, its audience, and the nonce that binds it to the SSH key.
 func (r *report) checkAddressee(entry policy.Issuer, claims idtoken.Claims, nonce string) {
 	if got := claims.Text("iss"); got != entry.URL {
 		r.problem("iss", "set url in the policy to the token's issuer", "the token's issuer is %q, but url in the policy is %q", quoted(got), entry.URL)
 	}
+
 	switch audience := claims.Texts("aud"); {
 	case !slices.Contains(audience, entry.Client):
 		r.problem("aud", "configure the identity provider to use the client ID as the audience", "the token's audience is %q, but "+
@@ -153,6 +158,7 @@ func (r *report) checkAddressee(entry policy.Issuer, claims idtoken.Claims, nonc
 			"the token has several audiences and no azp claim, which is not supported: %q",
 			quoted(cli.List(audience)))
 	}
+
 	const nonceCure = "configure the identity provider to copy the nonce into the ID token unchanged"
 	if !claims.Has("nonce") {
 		r.problem("nonce", nonceCure, "the identity provider dropped the nonce, so the token is not bound to an SSH key")
@@ -161,7 +167,7 @@ func (r *report) checkAddressee(entry policy.Issuer, claims idtoken.Claims, nonc
 	}
 }
 
-// maxBehind allows for providers that date their tokens back.
+// maxBehind is how far in the past a new token's times may be. Some providers backdate their tokens.
 const maxBehind statement.Seconds = 10 * 60
 
 func (r *report) checkTimes(entry policy.Issuer, claims idtoken.Claims, now statement.Time, took statement.Seconds) {
@@ -176,6 +182,7 @@ func (r *report) checkTimes(entry policy.Issuer, claims idtoken.Claims, now stat
 	case now.Sub(issued) > maxBehind:
 		r.problem("clock", clockCure, "the identity provider's clock is %s behind this machine's", cli.RoughDuration(now.Sub(issued)))
 	}
+
 	switch {
 	case entry.SinceIssued:
 	case authenticated == 0:
@@ -207,7 +214,7 @@ func (r *report) checkNamedClaims(entry policy.Issuer, claims idtoken.Claims) {
 const claimCure = "add the claim's scope to scopes in the policy, configure the identity provider to include the " +
 	"claim in the ID token, or use a claim that the token has"
 
-// checkUse warns of a sound sign-in that would not give what the stewards may expect.
+// checkUse warns if a valid token would not give the access that the stewards probably expect.
 func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
 	entry := doc.Issuers[r.Issuer]
 	// Other users may need the claim, even if no role of the user who runs the check does.
@@ -216,6 +223,7 @@ func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
 		r.warning("account", accountCure, "the token's %s claim is %q, so you have no account of your own on hosts",
 			entry.Account, quoted(claims.Text(entry.Account)))
 	}
+
 	if len(entry.SecondFactor) > 0 && !r.SignIn.SecondFactor {
 		var shown []string
 		for _, claim := range slices.Sorted(maps.Keys(entry.SecondFactor)) {
@@ -225,10 +233,12 @@ func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
 			"claim, or correct second_factor in the policy",
 			"the token does not show MFA: %s", strings.Join(shown, ", "))
 	}
+
 	if slices.Contains([]string{"email", "preferred_username", "upn", "name"}, entry.Subject) {
 		r.warning("subject", "use a claim that is never reassigned, such as sub or oid",
 			"%s can change, and can be reassigned to another user", entry.Subject)
 	}
+
 	if named := namedGroups(doc, r.Issuer); len(named) > 0 && len(r.SignIn.Groups) > 0 && len(r.SignIn.Among(named).Groups) == 0 {
 		r.warning("groups", "if you should be in one of them, check that the names are spelled the same", "you are not in any of the groups that "+
 			"the policy uses: %s",
@@ -236,7 +246,7 @@ func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
 	}
 }
 
-// namedGroups returns the groups in an issuer's directory that a policy gives something to.
+// namedGroups returns the identity provider's groups that the policy uses in roles or as auditors.
 func namedGroups(doc *policy.Document, name statement.IssuerName) []policy.Name {
 	names := slices.Clone(doc.AuditorGroups)
 	for _, role := range doc.Roles {

@@ -21,16 +21,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Job is a run of a pipeline that wants a role.
+// Job is a CI job that needs a role.
 type Job struct {
-	ChainFile    string // "": this account has joined
+	ChainFile    string // the signed policy file; may be empty if this account has already joined
 	Role         statement.RoleName
-	Machine      statement.Person // "": the one that may ask for Role and whose claims the token has
-	TokenCommand string           // "": the token service of GitHub Actions or Forgejo
+	Machine      statement.Person // the workload identity; by default, the one that is eligible for Role and matches the token
+	TokenCommand string           // prints the OIDC token; by default, the token comes from GitHub Actions or Forgejo
 }
 
-// SignIn signs the job in with a key of its own, so that later commands of this account act as its machine. The
-// connection keeps this identity even if another job replaces the saved one.
+// SignIn logs the job in with its own key, so that later commands under this account act as its workload identity. The
+// returned connection keeps this identity even if another job replaces the saved login.
 func (j Job) SignIn(ctx context.Context, env *cli.Env) (*cli.Connection, error) {
 	signedPolicy, err := readChainFile(j.ChainFile)
 	if err != nil {
@@ -52,6 +52,7 @@ func (j Job) signIn(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
+
 	dir, err := c.StateDir()
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func (j Job) signIn(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
+
 	made.Issuer = c.Policy().Machines[machines[0]].Issuer
 	if bearer := c.Getenv(actionsBearer); bearer != "" {
 		made.Salt = actionsSalt(bearer, made.Key)
@@ -73,6 +75,7 @@ func (j Job) signIn(ctx context.Context, c *cli.Connection) error {
 	if made.Machine, err = matchMachine(c, made, machines); err != nil {
 		return err
 	}
+
 	s, err := c.FinishSignIn(ctx, made)
 	if err != nil {
 		return err
@@ -90,13 +93,13 @@ func jobKey(c *cli.Connection, path string, machines []statement.Person) (_ clie
 	return newKey(c, path)
 }
 
-// earlierStep returns the saved sign-in, and whether this job is known to have made it.
+// earlierStep returns the saved login, and whether it is known to come from an earlier step of this job.
 func earlierStep(c *cli.Connection) (_ client.SignIn, isOwn bool) {
 	last, _ := c.LastSignIn()
 	return last, last.Salt == actionsSalt(c.Getenv(actionsBearer), last.Key)
 }
 
-// candidates returns the machines that the job may be, which have one issuer.
+// candidates returns the workload identities that the job could match. They all use the same identity provider.
 func (j Job) candidates(doc *policy.Document) ([]statement.Person, error) {
 	machines := slices.Sorted(maps.Keys(doc.Machines))
 	role, known := doc.Roles[j.Role]
@@ -109,6 +112,7 @@ func (j Job) candidates(doc *policy.Document) ([]statement.Person, error) {
 		return nil, cli.Missing("ask a steward to add it under machines in the policy", "no such workload identity: %s%s", j.Machine,
 			cli.DidYouMean(string(j.Machine), cli.Strings(machines)))
 	}
+
 	askers := role.AskerNames()
 	machines = slices.DeleteFunc(machines, func(m statement.Person) bool { return !slices.Contains(askers, policy.Name(m)) })
 	if len(machines) == 0 {
@@ -137,18 +141,21 @@ func (j Job) token(ctx context.Context, c *cli.Connection, issuer statement.Issu
 	return actionsToken(ctx, c.Getenv, p, audience)
 }
 
-// matchMachine returns the one machine whose claims the token has. Its signature is verified later.
+// matchMachine returns the only workload identity that matches the token's claims. The token's signature is verified
+// later.
 func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Person) (statement.Person, error) {
 	token, err := idtoken.Parse(s.Token)
 	if err != nil {
 		return "", cli.Invalid("use a JWT that is signed with RS256 or ES256", "invalid job token: %v", err)
 	}
+
 	audience := statement.Commitment(c.Chain().Deployment(), s.Key, s.Salt)
 	if got := token.Texts("aud"); !slices.Equal(got, []string{audience}) {
 		return "", cli.Denied("make the token command request only the audience $"+tokencommand.AudienceVariable+"; if your CI cannot do "+
 			"that, use a key that is listed in the policy",
 			"the job's token has the audience %q, so it is not bound to the job's key", quoted(cli.List(got)))
 	}
+
 	var matched []statement.Person
 	var causes []string
 	for _, machine := range machines {
@@ -159,6 +166,7 @@ func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Perso
 			matched = append(matched, machine)
 		}
 	}
+
 	switch len(matched) {
 	case 0:
 		return "", cli.Denied("run the job where the policy allows it, or ask a steward to correct machines in the policy", "this job is %s",
@@ -169,14 +177,14 @@ func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Perso
 	return "", cli.Usage("add --machine "+string(matched[0]), "this job's claims match several workload identities: %s", cli.List(matched))
 }
 
-// SetUpJob is pim-ssh setup, of which only warnings are shown.
+// SetUpJob configures ssh for a CI job, like pim-ssh setup, but prints only warnings.
 func SetUpJob(ctx context.Context, env *cli.Env) error {
 	terminal := env.Term
 	defer func() { env.Term = terminal }()
 	env.Term = term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: true})
 	env.Term.Rewrite = env.InProfile
 	home := filepath.Clean(env.Getenv("HOME"))
-	// A job in a container often has such a HOME.
+	// In containers, HOME often differs from the account's home directory, which is the one that ssh uses.
 	if account, err := user.LookupId(strconv.Itoa(env.UID)); err == nil && filepath.Clean(account.HomeDir) != home {
 		env.Term.Warn("HOME is %s, but ssh reads its configuration from %s; connect with pim-ssh access ssh, or with "+
 			"ssh -F %s",

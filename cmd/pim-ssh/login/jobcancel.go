@@ -14,8 +14,8 @@ import (
 // cancelTimeout is how long brokers have to cancel a job's requests and grants.
 const cancelTimeout = 20 * time.Second
 
-// CancelOwnRequests cancels what was requested with the token that Job.SignIn got for this connection, and a request
-// that it resumed, if any. It deletes the keys of those grants.
+// CancelOwnRequests cancels the requests and grants that were made with this connection's token from Job.SignIn, and
+// the resumed request, if any. It also deletes their keys.
 func CancelOwnRequests(ctx context.Context, c *cli.Connection, resumed broker.Stem) {
 	own, _ := c.LastSignIn()
 	isOwn := func(stem broker.Stem, s statement.SignIn) bool { return s == own.SignIn || stem == resumed }
@@ -36,11 +36,12 @@ func cancelJob(ctx context.Context, c *cli.Connection) {
 // cancelRequests cancels the requests and grants that isOwn selects, even after ctx has ended, and returns them. A
 // failure is only a warning: the job's work is done, and its access expires anyway.
 func cancelRequests(ctx context.Context, c *cli.Connection, isOwn func(broker.Stem, statement.SignIn) bool) (own []broker.Stem) {
-	if s := c.SignedIn(); s != nil && c.Clock() >= s.Until { // nothing outlasts the job's token
+	if s := c.SignedIn(); s != nil && c.Clock() >= s.Until { // the job's access has expired with its token
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
+
 	views, err := listRequests(ctx, c)
 	for _, view := range views {
 		request, _, invalid := statement.OpenAs[statement.Request](view.Dossier.Request)
@@ -63,7 +64,8 @@ func listRequests(ctx context.Context, c *cli.Connection) ([]api.RequestView, er
 	return cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 }
 
-// cancelRequest withdraws a request, or returns its grant. An approval can overtake the withdrawal.
+// cancelRequest withdraws a pending request or ends its grant. If the request is approved just before the withdrawal
+// arrives, it ends the new grant.
 func cancelRequest(ctx context.Context, c *cli.Connection, view api.RequestView) error {
 	const reason = "the CI job has ended"
 	stem := view.Dossier.Stem()
@@ -78,6 +80,7 @@ func cancelRequest(ctx context.Context, c *cli.Connection, view api.RequestView)
 	} else if view.State != api.Approved || view.Dossier.Ended != nil {
 		return nil
 	}
+
 	_, err := c.End(ctx, statement.End{How: statement.Return, Grant: string(stem.Grant()), Reason: reason})
 	if err == nil {
 		c.Term.Info("returned %s, without waiting for its hosts to confirm", cli.ShortID(stem.Grant()))
@@ -88,7 +91,7 @@ func cancelRequest(ctx context.Context, c *cli.Connection, view api.RequestView)
 	return err
 }
 
-// isTooLate reports whether brokers refused an end because the request is not pending, or has no live grant.
+// isTooLate reports whether brokers refused a cancellation because the request is not pending, or has no live grant.
 func isTooLate(err error) bool {
 	kind := broker.KindOf(err)
 	return kind == broker.Conflict || kind == broker.Expired || kind == broker.Missing

@@ -28,7 +28,7 @@ import (
 type joinJSON struct {
 	Deployment statement.Hash      `json:"deployment"`
 	Policy     statement.PolicyRef `json:"policy"`
-	Person     statement.Person    `json:"person,omitzero"` // none before the first sign-in
+	Person     statement.Person    `json:"person,omitzero"` // empty before the first SSO login
 }
 
 // JoinCommand is pim-ssh account join, the older spelling of pim-ssh login --no-sso.
@@ -88,9 +88,10 @@ func joinByKey(ctx context.Context, env *cli.Env, o options, data []byte) error 
 	if len(o.recoveryKeys) > 0 {
 		return users.Recover(ctx, env, data, typed, cli.EditFlags{SignFlags: cli.SignFlags{Yes: o.yes}, CustodianKeys: o.recoveryKeys})
 	}
+
 	_, isAddress := cutAddress(o.file)
 	reporter := env
-	if isAddress { // its hash leaves no deployment ID to compare
+	if isAddress { // The address contains the policy's hash, so the user need not be told to compare the deployment ID.
 		reporter = env.OnlyWarnings()
 	}
 	person, err := join(ctx, reporter, data, typed)
@@ -113,7 +114,8 @@ func joinByKey(ctx context.Context, env *cli.Env, o options, data []byte) error 
 	return nil
 }
 
-// join returns who has joined; "" if they have yet to sign in.
+// join joins the deployment of a signed policy file. It returns the user's name, or "" if they still have to log in
+// with SSO.
 func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings) (statement.Person, error) {
 	config, err := env.ClientConfig(settings)
 	if err != nil {
@@ -123,12 +125,14 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 	if err != nil {
 		return "", err
 	}
-	// a path must hold wherever later commands are typed
+
+	// Save an absolute path, because later commands may run in another directory.
 	if settings.Key != "" && !strings.HasPrefix(settings.Key, "SHA256:") {
 		if settings.Key, err = filepath.Abs(settings.Key); err != nil {
 			return "", err
 		}
 	}
+
 	found, err := findSettings(ctx, env, c.Policy(), settings)
 	kind := broker.KindOf(err)
 	noAgent := kind == broker.Invalid && settings == cli.Settings{} && !errors.Is(err, client.ErrArgument)
@@ -138,13 +142,15 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 	if err != nil {
 		return "", err
 	}
+
 	person := found.Person
 	if s := c.SignedIn(); s != nil && person != "" && (s.Person != person || !s.Listed) {
-		err = c.ForgetSignIn() // it would hide the listed key
+		err = c.ForgetSignIn() // the SSO session would take precedence over the listed key
 	}
 	if err := errors.Join(err, c.Pin(), env.WriteSettings(found)); err != nil {
 		return "", err
 	}
+
 	person = cmp.Or(person, c.Person())
 	deployment := c.Chain().Deployment()
 	ref := c.Chain().Ref()
@@ -160,23 +166,23 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 	return person, nil
 }
 
-// maySignIn reports whether somebody whose key the policy does not list joins in order to sign in. Somebody who names a
-// person or a key, or has joined as a listed person before, is told that their key is missing instead.
+// maySignIn reports whether a user without a listed key may join anyway, to log in with SSO later. It is false if they
+// gave --user or --key, or joined as a listed user before, because they should then be told that their key is missing.
 func maySignIn(env *cli.Env, doc *policy.Document, typed cli.Settings) bool {
-	before, _ := env.ReadSettings() // there are none at first
+	before, _ := env.ReadSettings() // empty if the user has not joined yet
 	_, listed := doc.People[before.Person]
 	return !listed && typed == cli.Settings{} && doc.HasSSO()
 }
 
-// joinNewer joins with the revisions that the brokers have after a chain file which does not list the person. They are
-// verified from the file on, as any later command would. Nothing is pinned unless they list the person, or let them
-// sign in: then it returns no person.
+// joinNewer handles a signed policy file that does not list the user. It fetches newer revisions from the brokers and
+// verifies them against the file, as any later command would. It succeeds only if the policy then lists the user or
+// lets them use SSO. In the SSO case, the returned settings name no user.
 func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *client.Client, settings cli.Settings,
 	unlisted error) (*client.Client, cli.Settings, error) {
 	known := old.Chain().Ref().Revision
 	newer, err := old.NewerChain(ctx)
 	if err != nil && maySignIn(env, old.Policy(), settings) {
-		return old, settings, nil // the next command that reaches a broker follows them
+		return old, settings, nil // the next command that reaches a broker fetches the revisions
 	}
 	if err != nil && broker.KindOf(unlisted) == broker.Invalid { // no newer file would help
 		return nil, settings, unlisted
@@ -187,10 +193,12 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 			"policy chain -o chain), or: "+keys.Hint,
 			"%v; the file ends at revision %d, and no broker provided a newer one", unlisted, known)
 	}
+
 	found, err := findSettings(ctx, env, newer.Current(), settings)
 	if err != nil && (errors.Is(err, client.ErrArgument) || !maySignIn(env, newer.Current(), settings)) {
 		return nil, settings, err
 	}
+
 	data, err := client.FormatChainFile(newer.Export())
 	if err != nil {
 		return nil, settings, err
@@ -208,7 +216,7 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 func findSettings(ctx context.Context, env *cli.Env, doc *policy.Document, typed cli.Settings) (cli.Settings, error) {
 	candidates := []cli.Settings{typed}
 	if typed == (cli.Settings{}) {
-		saved, _ := env.ReadSettings() // there are none at first
+		saved, _ := env.ReadSettings() // empty if the user has not joined yet
 		candidates = append(candidates, saved)
 	}
 	if typed.Key == "" {
@@ -216,9 +224,11 @@ func findSettings(ctx context.Context, env *cli.Env, doc *policy.Document, typed
 			candidates = append(candidates, cli.Settings{Person: typed.Person, Key: path})
 		}
 	}
+
 	var failed error
 	for i, candidate := range candidates {
-		if i > 1 && errors.Is(failed, client.ErrArgument) { // a file must not choose among the ssh-agent's users
+		// If the ssh-agent has keys of several users, do not let a file in ~/.ssh decide between them.
+		if i > 1 && errors.Is(failed, client.ErrArgument) {
 			break
 		}
 		person, err := findPerson(ctx, env, doc, candidate)
@@ -233,7 +243,8 @@ func findSettings(ctx context.Context, env *cli.Env, doc *policy.Document, typed
 
 const unlistedHint = keys.Hint + "; if you are a new user, send your public key to a steward"
 
-// findPerson finds who joins: the person that was named, who must hold the key, or the only one whose key is here.
+// findPerson determines which user is joining. A user who was named must hold one of their listed keys. Otherwise it is
+// the owner of the named key, or the only user with a key in the ssh-agent.
 func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	settings cli.Settings) (statement.Person, error) {
 	finder := env.Keys(settings.Key)
@@ -251,6 +262,7 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 		_, err := finder.Find(ctx, settings.Key, entry.Keys)
 		return settings.Person, err
 	}
+
 	if settings.Key != "" {
 		for _, person := range cli.Names(doc.People) {
 			if _, err := finder.Find(ctx, settings.Key, doc.People[statement.Person(person)].Keys); err == nil {
@@ -259,6 +271,7 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 		}
 		return "", cli.Denied(unlistedHint, "key %s is not listed in the policy, or cannot be read", settings.Key)
 	}
+
 	held, err := finder.InAgent()
 	if err != nil {
 		return "", cli.Invalid("the same command with --key FILE", "the policy lists none of the usual keys in ~/.ssh, and %v", err)
@@ -270,6 +283,7 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 		}
 	}
 	slices.Sort(found)
+
 	switch len(found) {
 	case 1:
 		return found[0], nil

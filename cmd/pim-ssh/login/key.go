@@ -19,23 +19,27 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// The keys that this package makes, in the state directory. Neither opens anything without a token that commits to it.
+// These files in the state directory hold the keys that this package creates. Each key is useless without a token that
+// is bound to it.
 const (
 	personKeyFile = "sign-in-key"
 	jobKeyFile    = "job-key"
 )
 
-// chooseKey returns a sign-in that has only its key: the one that was named; else one that the policy lists; else the
-// last sign-in's, since only that one can collect what it asked for; else our own.
+// chooseKey picks the key for an SSO login, and returns a SignIn with only the key set. In order of preference, it uses
+// the named key, a key that the policy lists, the previous login's key, or a key that pim-ssh creates. The previous key
+// is reused because only it can fetch certificates for the requests that it made.
 func chooseKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerName, named string) (client.SignIn, error) {
 	if named != "" {
 		return namedKey(ctx, c, named)
 	}
+
 	last, hasLast := c.LastSignIn()
 	if hasLast {
 		_, err := c.Keys("").Find(ctx, last.KeyName, []statement.Key{last.Key})
 		hasLast = err == nil && last.Machine == ""
 	}
+
 	reused := client.SignIn{Key: last.Key, KeyName: last.KeyName}
 	if _, isListed := c.Policy().KeyOwner(last.Key); hasLast && isListed {
 		return reused, nil
@@ -66,7 +70,7 @@ func namedKey(ctx context.Context, c *cli.Connection, name string) (client.SignI
 }
 
 func fileKey(ctx context.Context, c *cli.Connection, path string) (client.SignIn, error) {
-	path, err := filepath.Abs(path) // it must hold wherever later commands are typed
+	path, err := filepath.Abs(path) // later commands may run in another directory
 	if err != nil {
 		return client.SignIn{}, err
 	}
@@ -77,14 +81,15 @@ func fileKey(ctx context.Context, c *cli.Connection, path string) (client.SignIn
 	return client.SignIn{Key: file.Key, KeyName: file.Path}, nil
 }
 
-// listedKey finds a key of the person who joined. If nobody did, it looks in the ssh-agent for the key of somebody who
-// has a subject at the issuer. A plain key comes first, because a security key costs a touch for each statement.
+// listedKey finds a key of the user who joined. If nobody has joined, it looks in the ssh-agent for the key of a user
+// who has a subject at the identity provider. It prefers a plain key, because a security key needs a touch for each
+// signature.
 func listedKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerName) (client.SignIn, bool) {
 	if c.Settings.Key != "" {
 		chosen, err := namedKey(ctx, c, c.Settings.Key)
 		return chosen, err == nil
 	}
-	held, _ := c.Keys("").InAgent() // without an ssh-agent, none
+	held, _ := c.Keys("").InAgent() // empty if no ssh-agent is running
 	var found client.SignIn
 	for _, key := range slices.Sorted(maps.Keys(held)) {
 		owner, isListed := c.Policy().KeyOwner(key)
@@ -109,6 +114,7 @@ func ownKey(ctx context.Context, c *cli.Connection) (client.SignIn, error) {
 		}
 		return own, nil
 	}
+
 	own, save, err := newKey(c, path)
 	if err == nil {
 		err = save()
@@ -119,7 +125,7 @@ func ownKey(ctx context.Context, c *cli.Connection) (client.SignIn, error) {
 	return own, err
 }
 
-// newKey makes a key, and returns what saves it at a path.
+// newKey generates a key, and returns a function that saves it at path.
 func newKey(c *cli.Connection, path string) (made client.SignIn, save func() error, err error) {
 	private, key, err := client.NewKey(c.Random)
 	if err != nil {

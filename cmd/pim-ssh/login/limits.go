@@ -16,7 +16,7 @@ import (
 
 // warnOfLimits prints what a new SSO session cannot do.
 func warnOfLimits(c *cli.Connection, s *policy.SignIn, compact string) {
-	token, _ := idtoken.Parse(compact) // it was verified
+	token, _ := idtoken.Parse(compact) // the caller has verified the token
 	r := report{Issuer: s.Issuer, SignIn: s}
 	r.checkGroups(c.Policy().Issuers[s.Issuer], token.Claims)
 	r.checkLimits(c.Policy(), token.Claims, c.Clock())
@@ -27,7 +27,8 @@ func warnOfLimits(c *cli.Connection, s *policy.SignIn, compact string) {
 
 const groupListCure = "configure the identity provider to send the groups as a JSON list of names"
 
-// checkGroups reports whether the policy uses groups, and nothing is wrong with how the token gives them.
+// checkGroups adds any problem with the token's groups claim to r. It returns true if the policy uses groups and there
+// is no problem.
 func (r *report) checkGroups(entry policy.Issuer, token idtoken.Claims) bool {
 	one := token.Text(entry.Groups)
 	all := token.Texts(entry.Groups)
@@ -47,13 +48,15 @@ func (r *report) checkGroups(entry policy.Issuer, token idtoken.Claims) bool {
 
 const accountCure = "set the claim to a login name that belongs to neither the system nor a role"
 
-// checkLimits warns of claims that only some roles need. The token has just been issued.
+// checkLimits warns about missing or unsuitable claims that limit what the user can do. It assumes that the token has
+// just been issued.
 func (r *report) checkLimits(doc *policy.Document, token idtoken.Claims, now statement.Time) {
 	entry := doc.Issuers[r.Issuer]
 	s := r.SignIn
 	if s.Person.FromDirectory() && token.Text(entry.Name) == "" {
 		r.warning("name", claimCure, "the token has no %s claim, so approvers see you as %s", entry.Name, s.Person)
 	}
+
 	var needAccount, neverFresh []statement.RoleName
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		role := doc.Roles[name]
@@ -66,6 +69,7 @@ func (r *report) checkLimits(doc *policy.Document, token idtoken.Claims, now sta
 			"the token's %s claim is %q, so you cannot use the roles that need your own account: %s",
 			entry.Account, quoted(token.Text(entry.Account)), cli.List(needAccount))
 	}
+
 	for _, name := range rolesNeedingFactor(doc.As(s), s) {
 		if fresh := doc.Roles[name].Factors.Fresh; entry.SinceIssued && fresh > 0 && now.Sub(s.At) >= fresh {
 			neverFresh = append(neverFresh, name)

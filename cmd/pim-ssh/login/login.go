@@ -29,7 +29,7 @@ import (
 
 type options struct {
 	browsing
-	issuer              statement.IssuerName // "": the only one for people
+	issuer              statement.IssuerName // if empty, chooseIssuer picks the identity provider
 	file, key           string
 	fresh, check, setup bool
 
@@ -69,7 +69,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"  # Test the SSO settings of a policy before it is signed\n" +
 			"  pim-ssh login --check policy.yaml",
 		Args: func(cmd *cobra.Command, args []string) error {
-			if hasLine(args) { // mail may have wrapped it into several words
+			if hasLine(args) { // an email client may have wrapped the join code into several words
 				return nil
 			}
 			return cli.AtMostTwoArgs("argument", "pim-ssh login --help")(cmd, args)
@@ -89,6 +89,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return o.run(cmd.Context(), env)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.BoolVar(&o.check, "check", false, "test the SSO configuration and report problems, without saving anything")
 	flags.BoolVar(&o.fresh, "fresh", false, "authenticate again, even if your browser is already logged in")
@@ -106,7 +107,7 @@ func Command(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// run does all that login does without a join code.
+// run implements every form of login except login with a join code.
 func (o options) run(ctx context.Context, env *cli.Env) error {
 	switch {
 	case o.check:
@@ -114,6 +115,7 @@ func (o options) run(ctx context.Context, env *cli.Env) error {
 	case o.remove:
 		return ssh.RemoveSetup(env)
 	}
+
 	signedPolicy, err := o.readSignedPolicy(ctx)
 	if err != nil {
 		return err
@@ -130,7 +132,8 @@ func (o options) run(ctx context.Context, env *cli.Env) error {
 	return cli.Usage("pim-ssh login --help", "without SSO, login needs HASH@ADDRESS, CHAINFILE or --setup")
 }
 
-// needsSSO is false if the user asks for that, or if an SSO login could only fail.
+// needsSSO reports whether to log in with SSO. It is false if the flags ask for a key login, or if an SSO login could
+// only fail.
 func (o options) needsSSO(ctx context.Context, env *cli.Env, signedPolicy []byte) bool {
 	if o.noSSO || o.user != "" || len(o.recoveryKeys) > 0 {
 		return false
@@ -138,9 +141,10 @@ func (o options) needsSSO(ctx context.Context, env *cli.Env, signedPolicy []byte
 	if o.issuer != "" || o.fresh || (o.file == "" && !o.setup) {
 		return true
 	}
+
 	c, err := openDeployment(env, signedPolicy)
 	if err != nil {
-		return false // the other way reports it too
+		return false // the login without SSO reports the same error
 	}
 	doc := c.Policy()
 	if !doc.HasSSO() {
@@ -150,6 +154,7 @@ func (o options) needsSSO(ctx context.Context, env *cli.Env, signedPolicy []byte
 		}
 		doc = newer.Current()
 	}
+
 	entry, isListed := doc.People[c.Person()]
 	hasSubject := cmp.Or(slices.Collect(maps.Values(entry.Subjects))...) != ""
 	return doc.HasSSO() && (!isListed || hasSubject || o.key != "")
@@ -169,6 +174,7 @@ func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string,
 			return cli.Usage("pim-ssh login CODE", "--%s cannot be used with a join code", flag)
 		}
 	}
+
 	lines, err := cli.ReadLines(args, invite.User)
 	if err == nil && timeout != "" {
 		o.Timeout, err = cli.ParseDuration(timeout)
@@ -182,7 +188,7 @@ func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string,
 	return users.Accept(cmd.Context(), env, lines[0], o)
 }
 
-// read takes the arguments, and checks the flags.
+// read parses the positional arguments, and validates the flags.
 func (o *options) read(env *cli.Env, args []string, timeout string) (err error) {
 	switch {
 	case len(args) == 2:
@@ -193,6 +199,7 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 	case len(args) == 1:
 		o.file = args[0]
 	}
+
 	switch {
 	case o.port < 0 || o.port > math.MaxUint16:
 		return cli.Usage("pim-ssh login --port 7480", "invalid --port %d: must be between 1 and 65535", o.port)
@@ -204,7 +211,7 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 	return err
 }
 
-// namesIssuer tells a lone ISSUER from a lone CHAINFILE, whose name may look alike.
+// namesIssuer reports whether login's only argument is an ISSUER rather than a CHAINFILE.
 func namesIssuer(env *cli.Env, word string) bool {
 	likeFile := strings.ContainsAny(word, `/\`) || (strings.Contains(word, ".") && !strings.Contains(word, "@"))
 	c, notJoined := env.Offline()
@@ -227,30 +234,34 @@ func login(ctx context.Context, env *cli.Env, o options, signedPolicy []byte) er
 	if err != nil {
 		return err
 	}
+
 	isRepair := o.setup && o.file == ""
 	if isRepair {
 		env.Term.Info("to configure ssh without logging in, add --no-sso")
 	}
 	s, err := signIn(ctx, c, o, 0)
 	if err != nil {
-		if isRepair && ctx.Err() == nil { // a repair must not depend on the identity provider
+		if isRepair && ctx.Err() == nil { // repairing the ssh setup must not depend on the identity provider
 			if err := ssh.Setup(ctx, env.OnlyWarnings(), o.agent); err == nil {
 				env.Term.Info("ssh is configured, but the login failed")
 			}
 		}
 		return err
 	}
+
 	if o.file != "" {
 		env.Term.Info("joined deployment %s; check that this ID matches the one your steward gave you", c.Chain().Deployment())
 	}
 	if err := checkNotBlocked(ctx, c, s); err != nil {
 		return err
 	}
+
 	if env.JSON() {
 		err = env.Term.JSON(resultJSON{c.Chain().Deployment(), s})
 	} else {
 		env.Term.Result("%s", s.Person)
 	}
+
 	switch {
 	case err != nil:
 		return err
@@ -264,13 +275,13 @@ func login(ctx context.Context, env *cli.Env, o options, signedPolicy []byte) er
 	return nil
 }
 
-// blockTimeout is how long a finished sign-in waits for brokers.
+// blockTimeout is how long checkNotBlocked waits for the brokers.
 const blockTimeout = 3 * time.Second
 
-// checkNotBlocked tries the sign-in at the brokers. If none answers, the next command tells. A listed key works without
-// the sign-in, and the client warns when it falls back to that.
+// checkNotBlocked returns an error if the brokers reject the new SSO session. If no broker answers, the user finds out
+// with the next command. A listed key works without the session, and the client warns when it falls back to that key.
 func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) error {
-	if s.Key.SecurityKey() { // a read would cost a touch
+	if s.Key.SecurityKey() { // the check would need another touch
 		return nil
 	}
 	brokers, err := c.API(ctx)
@@ -285,7 +296,7 @@ func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) e
 	return nil
 }
 
-// OnDemand signs the person in during another command, which needs that. It is cli.Env's SignIn.
+// OnDemand runs an SSO login in the middle of another command that needs one. It is used as cli.Env.SignIn.
 func OnDemand(ctx context.Context, c *cli.Connection, need client.SignInNeed) error {
 	o := options{issuer: need.Issuer, fresh: need.Fresh || need.SecondFactor}
 	o.maySkip = true
@@ -293,7 +304,8 @@ func OnDemand(ctx context.Context, c *cli.Connection, need client.SignInNeed) er
 	return err
 }
 
-// signIn gets, verifies and saves a sign-in that should last for at least so long.
+// signIn runs an SSO login, then verifies and saves the session. least is the minimum time for which the session should
+// stay valid.
 func signIn(ctx context.Context, c *cli.Connection, o options, least statement.Seconds) (*policy.SignIn, error) {
 	doc := c.Policy()
 	name, err := chooseIssuer(doc, o.issuer)
@@ -304,10 +316,12 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 		return nil, cli.Invalid("pim-ssh access pipeline --help", "identity provider %s has no client in the policy, so "+
 			"only workload identities can use it", name)
 	}
+
 	p, err := discover(ctx, name, doc.Issuers[name])
 	if err != nil {
 		return nil, err
 	}
+
 	made, err := chooseKey(ctx, c, name, o.key)
 	if err != nil {
 		return nil, err
@@ -316,11 +330,13 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 	if made.Salt, err = newSalt(c.Random); err != nil {
 		return nil, err
 	}
+
 	flow := codeFlow{provider: p, browsing: o.browsing, fresh: o.fresh,
 		nonce: statement.Commitment(c.Chain().Deployment(), made.Key, made.Salt)}
 	if !o.fresh {
 		flow.maxAge = maxAge(doc, name, least)
 	}
+
 	var s *policy.SignIn
 	began := c.Clock()
 	err = flow.run(ctx, c.Env, func(token string) (page string, err error) {
@@ -333,6 +349,7 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 	if err != nil {
 		return nil, err
 	}
+
 	describe(c, s)
 	warnOfLimits(c, s, made.Token)
 	if o.fresh && !p.SinceIssued && began.Sub(s.At) > broker.MaxAhead {
@@ -342,7 +359,7 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 	return s, nil
 }
 
-// finish verifies and saves a sign-in. It explains the refusals that signing in again would not mend.
+// finish verifies and saves an SSO session. It adds an explanation to errors that logging in again would not fix.
 func finish(ctx context.Context, c *cli.Connection, made client.SignIn) (*policy.SignIn, error) {
 	s, err := c.FinishSignIn(ctx, made)
 	if errors.As(err, new(*client.SignInError)) {
@@ -350,12 +367,14 @@ func finish(ctx context.Context, c *cli.Connection, made client.SignIn) (*policy
 			"again; then run: "+checkHint,
 			"%v: %s ignored max_age, or a clock is wrong", err, made.Issuer)
 	}
+
 	doc := c.Policy()
 	if keys := doc.Issuers[made.Issuer].KeysURL; keys != "" && errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied {
 		return nil, cli.Denied("ask a steward to "+keysCure, "the key set at %s does not list the key that signed the token", keys)
 	}
+
 	owner, isListed := doc.KeyOwner(made.Key)
-	token, _ := idtoken.Parse(made.Token) // err says what is wrong with it
+	token, _ := idtoken.Parse(made.Token) // FinishSignIn has already reported any parse error in err
 	subject := quoted(token.Text(doc.Issuers[made.Issuer].Subject))
 	if err != nil && isListed && subject != "" && subject != doc.People[owner].Subjects[made.Issuer] {
 		return nil, cli.Denied("log in as yourself with --fresh; if you already did, ask a steward to get your subject "+
@@ -371,7 +390,8 @@ func newSalt(random io.Reader) (string, error) {
 	return hex.EncodeToString(salt[:]), err
 }
 
-// chooseIssuer returns the issuer that was named, or else the only one for people, or else the only one.
+// chooseIssuer returns the named identity provider. If none is named, it returns the only one that users can log in
+// with, or the only one in the policy.
 func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.IssuerName, error) {
 	all := slices.Sorted(maps.Keys(doc.Issuers))
 	forPeople := cli.Keep(all, func(n statement.IssuerName) bool { return doc.Issuers[n].Client != "" })
@@ -394,11 +414,11 @@ func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.I
 		cli.List(all))
 }
 
-// usualWait is how long a plain login expects that approvers may take.
+// usualWait is how much time a login allows for approvers to answer a request.
 const usualWait statement.Seconds = 60 * 60
 
-// maxAge returns how long ago the person may have authenticated, so that the sign-in still covers the wait and the
-// longest window of each role that rests on the issuer.
+// maxAge returns how long ago the user may have authenticated. It leaves enough of the SSO session for the wait for
+// approval plus the longest grant of any role that depends on this identity provider.
 func maxAge(doc *policy.Document, issuer statement.IssuerName, least statement.Seconds) statement.Seconds {
 	for name, role := range doc.Roles {
 		if _, rests := doc.Exposure(name)[issuer]; rests {
@@ -419,12 +439,14 @@ func describe(c *cli.Connection, s *policy.SignIn) {
 		c.Term.Warn("%s does not list you in any group that the policy uses; after you are added to one, run: "+
 			"pim-ssh login --fresh", s.Issuer)
 	}
+
 	switch roles := rolesNeedingFactor(c.Policy(), s); {
 	case len(roles) > 0 && s.SecondFactor:
 		c.Term.Detail("this SSO session used MFA")
 	case len(roles) > 0:
 		c.Term.Warn("this SSO session did not use MFA, which is required for %s: %s", cli.List(roles), c.FactorAdvice(s.Issuer))
 	}
+
 	if isListed && !s.Listed {
 		c.Term.Warn("the policy does not list key %s for %s, so you only get the roles of your groups at %s; to use "+
 			"a listed key, run: pim-ssh login --key FILE",
@@ -432,7 +454,7 @@ func describe(c *cli.Connection, s *policy.SignIn) {
 	}
 }
 
-// rolesNeedingFactor returns the roles for which the person asks or approves only after a second factor.
+// rolesNeedingFactor returns the roles that the user can request or approve only after MFA at the identity provider.
 func rolesNeedingFactor(doc *policy.Document, s *policy.SignIn) (names []statement.RoleName) {
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		role := doc.Roles[name]

@@ -33,8 +33,8 @@ func LogoutCommand(env *cli.Env) *cobra.Command {
 
 // logoutJSON is what `logout --json` prints.
 type logoutJSON struct {
-	Issuer statement.IssuerName `json:"issuer,omitzero"` // none: the user was not logged in
-	Grants []broker.GrantID     `json:"grants"`          // whose keys were deleted
+	Issuer statement.IssuerName `json:"issuer,omitzero"` // empty if the user was not logged in
+	Grants []broker.GrantID     `json:"grants"`          // the grants whose keys were deleted
 }
 
 func (l logoutJSON) print(env *cli.Env) error {
@@ -46,10 +46,11 @@ func (l logoutJSON) print(env *cli.Env) error {
 
 const notSignedIn = "you were not logged in"
 
-// logout removes our keys too: the record holds the token, so whoever reads it and has the key could go on.
+// logout deletes the SSO token and the keys that login created. The keys must go too, because the audit log contains
+// the token, so anyone with the log and the key could continue the session.
 func logout(ctx context.Context, env *cli.Env) error {
 	c, err := env.Offline()
-	if errors.Is(err, client.ErrNotJoined) { // a job that cleans up after a failure
+	if errors.Is(err, client.ErrNotJoined) { // a CI job may run its cleanup step after failing to join
 		env.Term.Info(notSignedIn)
 		env.SuggestProfiles()
 		return logoutJSON{}.print(env)
@@ -61,6 +62,7 @@ func logout(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
+
 	cancelJob(ctx, c)
 	last, signedIn := c.LastSignIn()
 	err = errors.Join(c.ForgetSignIn(), os.RemoveAll(filepath.Join(dir, personKeyFile)),
@@ -69,6 +71,7 @@ func logout(ctx context.Context, env *cli.Env) error {
 	if err = errors.Join(err, errGrants); err != nil {
 		return err
 	}
+
 	if signedIn {
 		env.Term.Info("logged out of %s on this computer", last.Issuer)
 	} else {

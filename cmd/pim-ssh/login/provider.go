@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	maxAnswer = 1 << 20 // bytes that are read of a provider's answer
-	maxQuoted = 300     // bytes of it that an error shows
+	maxAnswer = 1 << 20 // maximum bytes to read from a provider's response
+	maxQuoted = 300     // maximum bytes of a response to quote in an error
 	checkHint = "pim-ssh login --check"
 )
 
-// provider is an issuer of the policy, with what it says of itself.
+// provider is an identity provider from the policy, together with its discovery document.
 type provider struct {
 	name statement.IssuerName
 	policy.Issuer
@@ -33,7 +33,7 @@ type provider struct {
 	says   discovery
 }
 
-// discovery is what we read of a provider's openid-configuration.
+// discovery holds the fields that we use from a provider's openid-configuration.
 type discovery struct {
 	AuthURL          string   `json:"authorization_endpoint"`
 	TokenURL         string   `json:"token_endpoint"`
@@ -51,8 +51,8 @@ func newProvider(name statement.IssuerName, entry policy.Issuer) (*provider, err
 	return &provider{name: name, Issuer: entry, client: client}, nil
 }
 
-// discoveryLimit is deliberate. By default all user flows of a B2C tenant share one issuer, so a token from its public
-// sign-up flow would be accepted too.
+// discoveryLimit explains a deliberate restriction. By default, all user flows of an Azure AD B2C tenant share one
+// issuer, so without it a token from the public sign-up flow would be accepted too.
 const discoveryLimit = "a discovery document that is not below the issuer is not supported; in Azure AD B2C, set the " +
 	"Issuer (iss) claim to the form with /tfp/"
 
@@ -62,10 +62,12 @@ func discover(ctx context.Context, name statement.IssuerName, entry policy.Issue
 	if err != nil {
 		return nil, err
 	}
+
 	found, err := oidc.NewProvider(oidc.ClientContext(ctx, p.client), entry.URL)
 	if err == nil {
 		err = found.Claims(&p.says)
 	}
+
 	var other *oidc.IssuerMismatchError
 	switch {
 	case errors.As(err, &other) && strings.Contains(other.Discovered, "{tenantid}"):
@@ -86,13 +88,15 @@ func discover(ctx context.Context, name statement.IssuerName, entry policy.Issue
 	return p, nil
 }
 
-// isHTTPS also keeps a provider from handing a file or an option to the program that opens addresses.
+// isHTTPS reports whether address is an https URL. The check also stops a provider from passing a file name or an
+// option to the browser command.
 func isHTTPS(address string) bool {
 	u, err := url.Parse(address)
 	return err == nil && u.Scheme == "https" && u.Host != ""
 }
 
-// failure tells an outage from a certificate that we refuse, and both from an answer that will not do.
+// failure classifies err as an untrusted TLS certificate, an outage or a bad response. otherwise describes the last
+// case.
 func (p *provider) failure(otherwise string, err error) error {
 	var (
 		certificate *tls.CertificateVerificationError
@@ -118,7 +122,8 @@ func quoted(answer string) string {
 	return text.Shorten(strings.Join(strings.Fields(answer), " "), maxQuoted)
 }
 
-// boundedTransport cuts long answers, which go-oidc would read whole, and makes a server's failure an error of the connection.
+// boundedTransport limits the size of responses, which go-oidc would otherwise read in full. It also turns 5xx and 429
+// responses into transport errors, so that they count as outages.
 type boundedTransport struct{ next http.RoundTripper }
 
 func (b boundedTransport) RoundTrip(request *http.Request) (*http.Response, error) {

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// minMaxAge is the smallest max_age that is sent. Some providers check it again after their last page, and send a user who
-// took longer back to the first.
+// minMaxAge is the smallest max_age that is sent. Some providers check max_age again at the end of their login pages,
+// and make a user who took longer start over.
 const minMaxAge = defaultTimeout
 
 // googleIssuer does not offer prompt=login, or any other way to make a user authenticate again.
 const googleIssuer = "https://accounts.google.com"
 
-// parameters returns what the authorisation request asks of the provider, beyond plain OAuth.
+// parameters returns the OIDC parameters of the authorisation request.
 func (f codeFlow) parameters() []oauth2.AuthCodeOption {
 	all := []oauth2.AuthCodeOption{oidc.Nonce(f.nonce)}
 	set := func(name, value string) { all = append(all, oauth2.SetAuthURLParam(name, value)) }
@@ -32,7 +32,8 @@ func (f codeFlow) mfaParameters() (all []oauth2.AuthCodeOption) {
 	if classes := f.SecondFactor["acr"]; len(classes) > 0 {
 		all = append(all, oauth2.SetAuthURLParam("acr_values", strings.Join(classes, " ")))
 	}
-	// Entra stops a user who cannot meet an authentication context at its own page, so a plain login requests none.
+	// Entra ID shows its own error page to a user who cannot satisfy an authentication context, so only a fresh login
+	// requests one.
 	if contexts := f.SecondFactor["acrs"]; len(contexts) > 0 && f.fresh {
 		value, _ := jsontext.AppendQuote(nil, contexts[0]) // a policy is valid UTF-8
 		all = append(all, oauth2.SetAuthURLParam("claims", fmt.Sprintf(`{"id_token":{"acrs":{"essential":true,"value":%s}}}`, value)))

@@ -38,6 +38,7 @@ func addAdminRoles(e *policyfile.Editor, doc *policy.Document) error {
 		return cli.Invalid("pim-ssh user add NAME --steward", "the roles need a second steward, because users cannot "+
 			"approve their own requests")
 	}
+
 	for _, admin := range []struct {
 		role      statement.Admin
 		key       string
@@ -59,6 +60,7 @@ func addAdminRoles(e *policyfile.Editor, doc *policy.Document) error {
 			e.Set(fmt.Sprintf("{count: 1, from: [%s]}", words(doc.Stewards.People)), "roles", name, "approvals")
 			e.Set("4h", "roles", name, "longest")
 		}
+
 		for _, who := range admin.permanent {
 			e.Append(policyfile.Word(who), "roles", name, "eligible")
 		}

@@ -18,9 +18,9 @@ import (
 // appliedJSON is what policy apply prints with -o json.
 type appliedJSON struct {
 	Policy statement.PolicyRef `json:"policy"`
-	Filed  int                 `json:"filed"` // revisions that were new to the brokers
+	Filed  int                 `json:"filed"` // number of revisions that were new to the brokers
 
-	Announced uint64 `json:"announced,omitzero"` // the revision that waits for its delay
+	Announced uint64 `json:"announced,omitzero"` // a revision that takes effect only after a delay
 }
 
 func applyCommand(env *cli.Env) *cobra.Command {
@@ -40,7 +40,7 @@ func applyCommand(env *cli.Env) *cobra.Command {
 	}
 }
 
-// isPolicy matches a policy.yaml, and no chain file.
+// isPolicy matches the contents of a policy.yaml, but not of a signed policy file.
 var isPolicy = regexp.MustCompile(`(?m)^(version|people|roles):`)
 
 func apply(ctx context.Context, env *cli.Env, path string, data []byte) error {
@@ -51,10 +51,12 @@ func apply(ctx context.Context, env *cli.Env, path string, data []byte) error {
 	if err != nil {
 		return cli.Invalid("pim-ssh policy sign policy.yaml", "%s is not a signed policy file: %v", path, err)
 	}
+
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
 	}
+
 	if err := checkPinsAreComplete(ctx, c, proofs); err != nil {
 		return err
 	}
@@ -64,6 +66,7 @@ func apply(ctx context.Context, env *cli.Env, path string, data []byte) error {
 	if err := checkSignedAfterBlocks(ctx, c, path, proofs[len(proofs)-1]); err != nil {
 		return err
 	}
+
 	defer watchGrants(ctx, c)()
 	newest, filed, err := c.PublishPolicy(ctx, proofs)
 	if errors.Is(err, policy.ErrUnsigned) && strings.HasSuffix(path, partialSuffix) {
@@ -75,7 +78,7 @@ func apply(ctx context.Context, env *cli.Env, path string, data []byte) error {
 	return printApplied(c, newest, filed)
 }
 
-// printApplied says which revision is in force, or that the brokers announce one that has a delay.
+// printApplied prints the published revision, and whether it is in effect or still waiting for its delay.
 func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) error {
 	announced := c.Announced() != nil && !c.Announced().InForce && c.Announced().Revision == newest.Revision
 	if c.JSON() {
@@ -86,6 +89,7 @@ func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) erro
 		}
 		return c.Term.JSON(applied)
 	}
+
 	c.Term.Result("%d", newest.Revision)
 	switch {
 	case announced:
