@@ -42,6 +42,7 @@ func approveCommand(env *cli.Env) *cobra.Command {
 			return approve(cmd.Context(), c, p, flags, second)
 		},
 	}
+
 	set := cmd.Flags()
 	flags.Add(cmd)
 	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
@@ -50,7 +51,7 @@ func approveCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// connectToProposal returns the revision that waits, whose hash must begin as typed.
+// connectToProposal connects and returns the proposed revision. Its hash must start with hash, which may be empty.
 func connectToProposal(ctx context.Context, env *cli.Env, hash string) (*cli.Connection, *client.Proposal, error) {
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -79,7 +80,7 @@ func findProposal(ctx context.Context, c *cli.Connection, hash string) (*client.
 	return p, nil
 }
 
-// approve applies the guards that a revision in a file meets, and signs.
+// approve signs a proposed revision, after the same checks as for a revision in a file.
 func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags signFlags, allowSecond bool) error {
 	j := joined{c, true}
 	r := revision{before: c.Chain(), doc: p.Next, proof: p.Proof}
@@ -89,6 +90,7 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 	if err := checkNoSignerIsBlocked(ctx, c, p); err != nil {
 		return err
 	}
+
 	second, err := j.inspect(ctx, c.Env, &r, flags)
 	if err != nil {
 		return err
@@ -98,6 +100,7 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 			"not, add --allow-second",
 			"you have already signed a different revision %d", r.doc.Revision)
 	}
+
 	if err := signAndSend(ctx, c, &r, flags); err != nil {
 		return err
 	}
@@ -106,8 +109,9 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 
 const declineIt = "pim-ssh policy decline --why \"…\""
 
-// checkStillWaits refuses a proposed revision that was withdrawn or declined, or lost a signer, while its card was
-// shown. Brokers adopt every revision with enough signatures, whether or not it waits.
+// checkStillWaits fails if, while the user was reviewing a proposed revision, it was withdrawn or declined or one of
+// its signers was blocked. The client must check this, because brokers adopt any revision with enough signatures, even
+// if it is no longer pending.
 func checkStillWaits(ctx context.Context, c *cli.Connection, r revision) error {
 	p, err := c.Proposal(ctx)
 	if err != nil {
@@ -120,7 +124,8 @@ func checkStillWaits(ctx context.Context, c *cli.Connection, r revision) error {
 	return checkNoSignerIsBlocked(ctx, c, p)
 }
 
-// checkNoSignerIsBlocked refuses a revision that a key signed which was blocked afterwards: a thief may have proposed it.
+// checkNoSignerIsBlocked refuses a revision if one of the keys that signed it has since been blocked, because a thief
+// may have proposed it.
 func checkNoSignerIsBlocked(ctx context.Context, c *cli.Connection, p *client.Proposal) error {
 	blocked, err := cli.Read(ctx, c, (*api.Client).BlockedKeys)
 	for _, b := range blocked {
@@ -183,6 +188,7 @@ func decline(ctx context.Context, c *cli.Connection, p *client.Proposal, why str
 		c.Term.Warn("custodians also signed it, so it will still take effect unless the stewards publish another "+
 			"revision %d first", a.Revision)
 	}
+
 	if c.JSON() {
 		return c.Term.JSON(newOutcome(p.Next.Revision, p.Proof.Hash(), "declined", p.Signed))
 	}

@@ -14,13 +14,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// warnOfUnblocking names the users whose keys are all blocked, and who get a working one from a revision. That is right
-// after a lost laptop, and wrong for a leaver. It returns their newest blocks. c is nil when no broker can be asked.
+// warnOfUnblocking warns if a revision gives a working key to a user whose keys are all blocked. That is intended after
+// a lost laptop, but a mistake for someone who has left. It returns each such user's newest block. c is nil if no
+// broker can be contacted.
 func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *policy.Document) (undone []broker.BlockedKey) {
 	if c == nil {
 		return nil
 	}
 	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // brokers of 0.1.0 have no such route
+
 	isBlocked := map[statement.Key]bool{}
 	newest := map[statement.Person]broker.BlockedKey{}
 	for _, b := range blocked {
@@ -30,6 +32,7 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	hasWorkingKey := func(entry policy.PersonEntry) bool {
 		return slices.ContainsFunc(slices.Concat(entry.Keys, entry.Passkeys), func(key statement.Key) bool { return !isBlocked[key] })
 	}
+
 	for _, user := range slices.Sorted(maps.Keys(newest)) {
 		if !hasWorkingKey(before.People[user]) && hasWorkingKey(after.People[user]) {
 			undone = append(undone, newest[user])
@@ -40,13 +43,14 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	return undone
 }
 
-// checkSignedAfterBlocks refuses a file that undoes a block which its signers cannot have known of. A signature has no
-// time, so it goes by that of the file, and a newer copy gets only the warning.
+// checkSignedAfterBlocks refuses a signed policy file that would undo a block made after the file was signed.
+// Signatures have no timestamp, so it uses the file's modification time. A file that was copied later therefore causes
+// only a warning.
 func checkSignedAfterBlocks(ctx context.Context, c *cli.Connection, path string, newest statement.Proof) error {
 	info, statErr := os.Stat(path)
 	next, parseErr := policy.Parse(newest.Payload)
 	if statErr != nil || parseErr != nil || next.Revision <= c.Policy().Revision {
-		return nil // publishing reports what is wrong with it
+		return nil // publishing will report any problem with the file
 	}
 	for _, b := range warnOfUnblocking(ctx, c, c.Policy(), next) {
 		if info.ModTime().Before(b.At.Std()) {

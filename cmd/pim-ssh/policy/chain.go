@@ -52,6 +52,7 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole 
 	if err != nil {
 		return err
 	}
+
 	proofs := c.Chain().Export()
 	if whole {
 		proofs = c.Chain().Proofs()
@@ -63,6 +64,7 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole 
 		}
 		proofs = append(proofs, next)
 	}
+
 	data, err := client.FormatChainFile(proofs)
 	if err != nil {
 		return err
@@ -71,12 +73,14 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole 
 		env.Term.Bytes(data)
 		return nil
 	}
+
 	if err := checkReplaceable(path); err != nil {
 		return err
 	}
 	if err := cli.WriteFile(path, data, 0o644); err != nil {
 		return err
 	}
+
 	if env.JSON() {
 		return env.Term.JSON(chainJSON{path, c.Chain().Deployment(), c.Chain().Ref()})
 	}
@@ -110,7 +114,7 @@ func checkReplaceable(path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	data, _ := bounded.ReadFile(path) // what cannot be read does not parse
+	data, _ := bounded.ReadFile(path) // an unreadable file fails to parse below
 	if _, err := policyfile.Parse(path, data); err != nil {
 		return nil
 	}

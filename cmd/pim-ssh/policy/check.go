@@ -22,7 +22,7 @@ type checkJSON struct {
 	People     int                   `json:"people"`
 	Roles      int                   `json:"roles"`
 	Warnings   []warningJSON         `json:"warnings"`
-	Breakglass []hostFindingsJSON    `json:"break_glass,omitempty"` // hosts on which it does not work
+	Breakglass []hostFindingsJSON    `json:"break_glass,omitempty"` // hosts where break-glass has a problem
 	Exposure   []policyfile.Exposure `json:"exposure,omitempty"`
 	Recording  []hostFindingsJSON    `json:"cannot_record,omitempty"`
 
@@ -74,6 +74,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		return err
 	}
 	printNotes(env, file.Notes)
+
 	people := len(file.Document.People)
 	roles := len(file.Document.Roles)
 	findings, unrecorded := hostFindings(ctx, env, &file.Document)
@@ -109,6 +110,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		for _, host := range unrecorded {
 			env.Term.Warn("recording on %s: %s", host.Host, strings.Join(host.Findings, "; "))
 		}
+
 		printRemarks(env.Term.Warn, "warning", warnings)
 		env.Term.Info("%s is %s: %s, %s%s", path, term.Cell{Text: "valid", Tone: term.Good}, cli.Count(people, "user"),
 			cli.Count(roles, "role"), warningCount(warnings))
@@ -118,7 +120,8 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 			env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 		}
 	}
-	// A file that a tool has wrapped can have joined values that are right, and its author cannot change them.
+	// --strict ignores warnings about joined lines. A tool that wraps long lines causes them even when the values are
+	// correct, and the author cannot avoid that.
 	if strict && len(warnings) > len(file.Joined) {
 		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}
@@ -132,7 +135,8 @@ func printBlockers(env *cli.Env, doc *policy.Document) {
 	}
 }
 
-// checkNewlyGrantOnly compares with the revision that policy sign would follow, or says that none is known.
+// checkNewlyGrantOnly prints which accounts doc makes grant-only, compared with the newest known revision. If this
+// computer knows no revision, it says so.
 func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document) {
 	c, err := env.Offline()
 	if err != nil {
@@ -141,7 +145,7 @@ func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document
 	}
 	ctx, stop := context.WithTimeout(ctx, hostsTimeout)
 	defer stop()
-	_ = c.Update(ctx) // without brokers, the newest revision seen here will do
+	_ = c.Update(ctx) // if no broker answers, use the newest saved revision
 	printNewlyGrantOnly(env, c.Policy(), doc)
 	for _, line := range policyfile.NewlyRefused(c.Chain(), doc) {
 		env.Term.Info("%s", line)

@@ -19,8 +19,8 @@ type custodianSigner struct {
 	ssh.Signer
 }
 
-// findCustodians opens key files before anything is signed, so that a wrong one leaves no revision behind. It returns
-// none if the next document needs no custodian's signature.
+// findCustodians opens the custodians' key files. Call it before signing, so that a wrong file does not leave a partly
+// signed revision at the brokers. It returns nil if next needs no custodian's signature.
 func findCustodians(ctx context.Context, c *cli.Connection, files []string, next *policy.Document) ([]custodianSigner, error) {
 	if need, err := c.Policy().Signatures(next, nil); err != nil || need.Needed == 0 {
 		return nil, err
@@ -39,6 +39,7 @@ func openCustodians(ctx context.Context, c *cli.Connection, files []string) ([]c
 		if !isCustodian {
 			return nil, cli.Denied("give the keys of the custodians whom pim-ssh policy show lists", "%s is not the key of a current custodian", path)
 		}
+
 		signer, err := c.Keys("").Find(ctx, path, []statement.Key{file.Key})
 		if err != nil {
 			return nil, err
@@ -48,8 +49,8 @@ func openCustodians(ctx context.Context, c *cli.Connection, files []string) ([]c
 	return found, nil
 }
 
-// addCustodians adds custodians' signatures to a revision that the brokers have, for as long as it needs more. It asks
-// first, unless the user has agreed to this revision already.
+// addCustodians adds custodians' signatures to a proposed revision until it has enough. It prompts for confirmation
+// first, unless the user has already agreed to this revision.
 func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodians []custodianSigner, agreed bool) error {
 	for _, custodian := range custodians {
 		have, err := r.signatures()
@@ -65,6 +66,7 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodia
 			}
 			agreed = true
 		}
+
 		if err := checkStillWaits(ctx, c, *r); err != nil {
 			return err
 		}
@@ -79,13 +81,15 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodia
 	return nil
 }
 
-// EditAsCustodians publishes a change that custodians sign instead of the stewards. It takes effect after their delay.
-// The user needs no listed key, so this cannot read anything else from the brokers.
+// EditAsCustodians publishes a change that custodians sign instead of the stewards. It takes effect after
+// breakglass.delay. The user may have no listed key, so this function cannot read anything but the policy from the
+// brokers.
 func EditAsCustodians(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
-	if a := c.Announced(); a != nil { // hosts have begun to count its delay
+	if a := c.Announced(); a != nil { // hosts are already counting down that revision's delay
 		return broker.Refusef(broker.Conflict, "run this command again after that", "another revision %d takes effect at %s",
 			a.Revision, c.Time(a.From))
 	}
+
 	custodians, err := openCustodians(ctx, c, flags.CustodianKeys)
 	if err != nil {
 		return err
@@ -93,6 +97,7 @@ func EditAsCustodians(ctx context.Context, c *cli.Connection, flags EditFlags, c
 	if needed := c.Policy().Breakglass.Needed; len(custodians) < needed {
 		return cli.Usage("repeat --recovery-key for each", "this needs the keys of %d custodians", needed)
 	}
+
 	s, err := exported(c.Chain())
 	if err == nil {
 		s, err = s.with(change)

@@ -39,7 +39,7 @@ func diffCommand(env *cli.Env) *cobra.Command {
 	}
 }
 
-// diffWithCurrent compares a file, as the revision it would become, with the newest one.
+// diffWithCurrent compares the revision that a file would produce with the newest revision.
 func diffWithCurrent(ctx context.Context, env *cli.Env, path string) error {
 	file, err := readFile(env, path)
 	if err != nil {
@@ -82,6 +82,7 @@ func printDifference(env *cli.Env, from, to string, before, after *policy.Docume
 		}
 		printNewlyGrantOnly(env, before, after)
 	}
+
 	if len(changes) > 0 {
 		return fmt.Errorf("%s differs from %s: %s", to, from, cli.Count(len(changes), "change"))
 	}

@@ -26,10 +26,10 @@ import (
 
 const (
 	inventoryHint = "on each host, as root: pim-hostd standing -o json >HOST.json"
-	maxInventory  = 256 << 20 // bytes of one file, which may have many hosts
+	maxInventory  = 256 << 20 // maximum bytes per file; one file may describe many hosts
 )
 
-// draftFlags are those of policy draft.
+// draftFlags holds the flags of policy draft.
 type draftFlags struct {
 	draft.Options
 	dir, brokers string
@@ -55,6 +55,7 @@ func draftCommand(env *cli.Env) *cobra.Command {
 		Args:    cli.SomeArgs("FILE", inventoryHint),
 		RunE:    func(_ *cobra.Command, args []string) error { return runDraft(env, args, flags) },
 	}
+
 	set := cmd.Flags()
 	set.StringVar(&flags.dir, "dir", "draft", "the `DIRECTORY` to create")
 	set.StringVar(&flags.dir, "out", "draft", "the same as --dir: the `DIRECTORY` to create")
@@ -75,12 +76,14 @@ func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
 	if err := checkAccounts(hosts, slices.Concat(flags.People, flags.Services)); err != nil {
 		return err
 	}
+
 	d := draft.New(hosts, flags.Options)
 	stewards, errStewards := chooseStewards(d.Humans(), flags.stewards)
 	brokers, errBrokers := readBrokers(flags.brokers)
 	if err := cmp.Or(errStewards, errBrokers); err != nil {
 		return err
 	}
+
 	if err := os.Mkdir(flags.dir, 0o755); err != nil {
 		return cli.Usage("--dir with a directory that does not exist yet", "%v", err)
 	}
@@ -95,6 +98,7 @@ func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
 	if err != nil {
 		return err
 	}
+
 	if env.JSON() {
 		return env.Term.JSON(draftJSON{files, d.Unmapped()})
 	}
@@ -137,12 +141,14 @@ func chooseStewards(people, named []string) ([]string, error) {
 	return named, nil
 }
 
-// readBrokers returns a line of YAML for each broker. Without a file it is one that policy check asks to fill in.
+// readBrokers returns a line of YAML for each broker. If path is empty, it returns a placeholder line, which policy
+// check asks the user to fill in.
 func readBrokers(path string) ([]string, error) {
 	if path == "" {
 		return []string{
 			`b1: {address: "b1:7443", identity: "ssh-ed25519 …", ca: "ssh-ed25519 …", log: "ssh-ed25519 …"}`}, nil
 	}
+
 	data, err := bounded.ReadFile(path)
 	var lines []string
 	for line := range strings.Lines(string(text.Decode(data))) {
@@ -150,6 +156,7 @@ func readBrokers(path string) ([]string, error) {
 			lines = append(lines, strings.TrimSpace(line))
 		}
 	}
+
 	if len(lines) == 0 {
 		return nil, cli.Invalid("on each broker: pim-brokerd init --name b1 --address b1:7443", "%v",
 			cmp.Or(err, errors.New(path+" contains no output of pim-brokerd init")))
@@ -184,6 +191,7 @@ func addHosts(hosts map[string]hostprivileges.Host, data []byte) error {
 		case err != nil || len(host.Accounts) == 0:
 			return fmt.Errorf("expected one complete JSON object per host and nothing else, but found: %.40s", rest)
 		}
+
 		if _, err := statement.ParseHostName(host.Host); err != nil {
 			return err
 		}

@@ -13,14 +13,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Change edits a policy.yaml that says doc. It runs more than once, so it must have no other effect. If doc already has
-// the change, it must do nothing: that is how a repeated command continues.
+// Change edits a policy.yaml, whose parsed content is doc. It runs more than once, so it must have no side effects. If
+// doc already has the change, it must do nothing, so that an interrupted command can be rerun.
 type Change = func(e *policyfile.Editor, doc *policy.Document) error
 
 // EditFlags are the flags of every command that changes the policy.
 type EditFlags = cli.EditFlags
 
-// ProposeEdit is Edit, and prints the outcome.
+// ProposeEdit calls Edit and prints the outcome.
 func ProposeEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
 	outcome, err := Edit(ctx, c, flags, change)
 	if err != nil {
@@ -42,7 +42,8 @@ func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change
 	return editInTurn(ctx, c, flags, change)
 }
 
-// takeTurn waits for the other commands that use the same policy.yaml, and fetches the revisions that they published.
+// takeTurn locks policy.yaml, waiting for other commands that use it, and then fetches any revisions that they
+// published.
 func takeTurn(ctx context.Context, c *cli.Connection, flags EditFlags) (io.Closer, error) {
 	lock, err := c.LockFile(ctx, sourcePath(c.Env, flags.Path))
 	if err != nil {
@@ -60,16 +61,18 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	if err != nil {
 		return Outcome{}, err
 	}
-	if p.wasOutdated { // or its owner has undone these changes by hand, and must know before signing
+	if p.wasOutdated { // The user may have reverted these changes on purpose, so tell them before they sign.
 		current := p.chain.Current()
 		says := p.before.Next(p.chain, current.Expires)
 		c.Term.Warn("%s is an older revision, so it also gets these published changes: %s", p.before.path,
 			summary.Some(policyfile.Difference(&says, current), "; "))
 	}
+
 	custodians, err := findCustodians(ctx, c, flags.CustodianKeys, &p.after.Document)
 	if err != nil {
 		return Outcome{}, err
 	}
+
 	isNew := p.sent.doc == nil
 	if isNew {
 		file := p.after.File
@@ -83,6 +86,7 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	if err := addCustodians(ctx, c, &p.sent, custodians, isNew || flags.Yes); err != nil {
 		return Outcome{}, err
 	}
+
 	outcome, err := outcomeOf(c, p.sent)
 	if err != nil {
 		return Outcome{}, err
@@ -92,6 +96,7 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	} else if err := explainState(c, p.sent, outcome.State); err != nil {
 		return Outcome{}, err
 	}
+
 	if !p.before.isExported {
 		outcome.File = p.before.path
 		return outcome, p.write(c)
@@ -103,8 +108,8 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	return outcome, nil
 }
 
-// sourceToEdit returns what a change is made to: policy.yaml, or the policy in force if there is no such file or
-// FileIsOptional allows it.
+// sourceToEdit returns the text to edit, which is normally policy.yaml. It returns an export of the policy in force
+// instead if there is no such file, or if the file is unusable and flags.FileIsOptional is set.
 func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
 	if hasNoSource(c.Env, flags.Path) {
 		return exported(c.Chain())
@@ -120,7 +125,7 @@ func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
 }
 
 // CheckEditable returns the error with which Edit would refuse the file or the user. Commands call it before they
-// create a key or print a line. The change may be nil.
+// create a key or print a join code. The change may be nil.
 func CheckEditable(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
 	if change == nil {
 		change = func(*policyfile.Editor, *policy.Document) error { return nil }
@@ -131,9 +136,9 @@ func CheckEditable(ctx context.Context, c *cli.Connection, flags EditFlags, chan
 
 // plannedEdit is a change that has been checked, and not yet signed or written.
 type plannedEdit struct {
-	chain         policy.Chain // to which the change was made
+	chain         policy.Chain // the policy history that the edit is based on
 	before, after source
-	wasOutdated   bool     // after also has the changes of revisions that before lacks
+	wasOutdated   bool     // the file was an older revision, so the edit also brings it up to date
 	sent          revision // the revision that has the change, if the brokers have one
 }
 
@@ -149,6 +154,7 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	if err != nil && !errors.Is(err, client.ErrNoProposals) {
 		return p, err
 	}
+
 	if p.before, err = sourceToEdit(c, flags); err != nil {
 		return p, err
 	}
@@ -167,8 +173,9 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	if err != nil {
 		return p, err
 	}
+
 	switch announced := c.Announced(); {
-	case p.changesTerm() && waiting == nil: // only a new revision can have the new term
+	case p.changesTerm() && waiting == nil: // a new validity period always needs a new revision
 	case p.after.isInForce(chain) && !p.changesTerm():
 		number := chain.Ref().Revision
 		p.sent = revision{before: chain.Until(number - 1), doc: chain.Current(), proof: chain.Proof(number)}
@@ -185,7 +192,7 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 // differsOnlyBy reports whether the source is the policy in force with a change. An interrupted command leaves such a
 // file behind, and so does a revision that was declined.
 func (s source) differsOnlyBy(change Change, chain policy.Chain) bool {
-	if s.isInForce(chain) { // the change is published, and a removal cannot be made twice
+	if s.isInForce(chain) { // already published; applying a removal again would fail
 		return true
 	}
 	wanted, err := exported(chain)

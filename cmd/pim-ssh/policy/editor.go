@@ -42,7 +42,8 @@ func editCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// editByHand works on a copy, so that policy.yaml changes only once the brokers have the revision.
+// editByHand opens the policy in the user's editor. It edits a temporary copy, so that policy.yaml changes only once
+// the brokers have the revision.
 func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -52,6 +53,7 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 	if err != nil {
 		return err
 	}
+
 	start := p.after
 	draft, err := os.CreateTemp("", "policy-*.yaml")
 	if err != nil {
@@ -77,7 +79,8 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 	return cmp.Or(err, os.Remove(draft.Name()))
 }
 
-// planByHand returns a plan whose after is the text that the editor starts with.
+// planByHand prepares an edit in the user's editor. The result's after field holds the text that the editor starts
+// with.
 func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plannedEdit, err error) {
 	if err := checkSteward(c); err != nil {
 		return p, err
@@ -85,6 +88,7 @@ func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plan
 	if waiting, _ := c.Proposal(ctx); waiting != nil { // submit reports any error
 		return p, anotherIsWaiting(c, waiting)
 	}
+
 	if p.before, err = sourceToEdit(c, flags); err != nil {
 		return p, err
 	}
@@ -93,6 +97,7 @@ func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plan
 	if p.before.isInForce(p.chain) {
 		return p, nil
 	}
+
 	if current, ok := p.before.caughtUp(p.chain); ok {
 		p.after = current
 	} else {
@@ -102,7 +107,8 @@ func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plan
 	return p, nil
 }
 
-// publishEdited signs unless only comments have changed. A steward without a policy.yaml gets one, to keep those comments.
+// publishEdited proposes the edited policy, unless only comments have changed, and saves the text. If the steward has
+// no policy.yaml, it creates one to keep their comments.
 func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags EditFlags) error {
 	if p.after.isInForce(p.chain) && !p.changesTerm() {
 		c.Term.Info("the policy is unchanged")
@@ -118,12 +124,14 @@ func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags
 			return err
 		}
 	}
+
 	if bytes.Equal(p.after.text, p.before.text) {
 		return nil
 	}
 	if !p.before.isExported {
 		return p.before.replace(p.after.text)
 	}
+
 	path, err := DefaultPath(c.Env)
 	if err != nil {
 		return err
@@ -132,7 +140,7 @@ func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags
 	return cli.WriteFile(path, p.after.text, 0o644)
 }
 
-// editUntilValid opens the editor again at each mistake, for as long as the user wants.
+// editUntilValid runs the editor, and offers to reopen it at the first error until the file is valid.
 func editUntilValid(ctx context.Context, env *cli.Env, path string) (source, error) {
 	for line := 0; ; {
 		if err := runEditor(env, path, line); err != nil {
@@ -144,6 +152,7 @@ func editUntilValid(ctx context.Context, env *cli.Env, path string) (source, err
 			printNotes(env, s.Notes)
 			return s, err
 		}
+
 		printRemarks(env.Term.Warn, "error", mistakes)
 		if again, err := env.Term.ConfirmByDefault(ctx, term.Card{}, "edit it again?"); !again {
 			return source{}, cmp.Or(err, ErrNotSigned)
@@ -160,6 +169,7 @@ func runEditor(env *cli.Env, path string, line int) error {
 	if editor == "" && !env.MayAsk() {
 		return term.ErrNoInput
 	}
+
 	args := strings.Fields(cmp.Or(editor, "notepad"))
 	if !env.Windows {
 		editor = cmp.Or(editor, "vi")
@@ -168,7 +178,9 @@ func runEditor(env *cli.Env, path string, line int) error {
 			args = append(args, fmt.Sprint("+", line))
 		}
 	}
-	cmd := exec.Command(args[0], append(args[1:], path)...) // no context: Ctrl-C must not kill it with unsaved work
+
+	// No context is used, because Ctrl-C must not kill an editor with unsaved work.
+	cmd := exec.Command(args[0], append(args[1:], path)...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = env.Stderr
 	cmd.Stderr = env.Stderr

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// readEffects adds to a revision what its signer must know about the hosts, grants and requests that it affects.
+// readEffects records in r how the revision affects hosts, grants and requests, so that the signer can review that.
 func (j joined) readEffects(ctx context.Context, r *revision) {
 	c := j.connection()
 	r.labelEffects = hosts.ReadLabelEffects(ctx, c, r.before.Current(), r.doc)
@@ -25,14 +25,15 @@ func (j joined) readEffects(ctx context.Context, r *revision) {
 	}
 }
 
-// affectedAccess proves each grant and pending request with and without the revision, and describes the differences.
-// Brokers can leave one out, but cannot invent one.
+// affectedAccess verifies each grant and pending request with and without the revision, and describes the differences.
+// Brokers can omit a grant or request, but cannot forge one.
 func affectedAccess(ctx context.Context, c *cli.Connection, r revision) (lines []string) {
 	grants, grantsErr := c.UnverifiedGrants(ctx)
 	requests, requestsErr := cli.Read(ctx, c, (*api.Client).Requests)
 	if err := cmp.Or(grantsErr, requestsErr); err != nil { // stewards must be able to sign anyway
 		return []string{"cannot show which grants end: " + err.Error()}
 	}
+
 	var tokens []statement.SignIn
 	for _, g := range grants {
 		tokens = append(tokens, broker.SignInsOf(g.Dossier)...)
@@ -40,7 +41,8 @@ func affectedAccess(ctx context.Context, c *cli.Connection, r revision) (lines [
 	for _, request := range requests {
 		tokens = append(tokens, broker.SignInsOf(request.Dossier)...)
 	}
-	before, _ := c.ChainFor(ctx, tokens...) // a grant that lacks a provider's key is listed as unverified
+	// If an identity provider's key cannot be fetched, the grants that need it are listed as unverified.
+	before, _ := c.ChainFor(ctx, tokens...)
 	after := policy.UnverifiedNext(before, r.doc, r.proof)
 
 	add := func(id string, d broker.Dossier, effect string) {
@@ -63,6 +65,7 @@ func effectOnGrant(c *cli.Connection, before, after policy.Chain, d broker.Dossi
 	if err != nil {
 		return "cannot be verified here, so it may end"
 	}
+
 	next, err := broker.Prove(after, d)
 	switch {
 	case err != nil:

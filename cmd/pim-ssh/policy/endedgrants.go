@@ -7,10 +7,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// watchGrants is called before a revision is published. The function that it returns says what has become of the grants.
+// watchGrants notes the current grants before a revision is published. Call the returned function afterwards to print
+// how the revision affected them.
 func watchGrants(ctx context.Context, c *cli.Connection) (report func()) {
 	before := c.Policy()
-	grants, _ := c.UnverifiedGrants(ctx) // a revision must not depend on that
+	grants, _ := c.UnverifiedGrants(ctx) // publishing must work even if grants cannot be listed
 	return func() {
 		if len(grants) == 0 || c.Policy().Revision == before.Revision {
 			return

@@ -31,6 +31,7 @@ func printExposures(env *cli.Env, doc *policy.Document) {
 			roles[line] = append(roles[line], role)
 		}
 	}
+
 	for _, line := range sentences {
 		for some := range slices.Chunk(roles[line], maxNamed) {
 			env.Term.Result("%s: %s", strings.Join(some, ", "), line)
@@ -39,6 +40,7 @@ func printExposures(env *cli.Env, doc *policy.Document) {
 	if len(untouched) > 0 && len(doc.Issuers) > 0 {
 		env.Term.Result("%s: %s", someOf(untouched), policyfile.NoExposure)
 	}
+
 	for _, e := range policyfile.AuditorExposures(doc, now) {
 		env.Term.Result("auditors: %s", e.Text)
 	}
@@ -72,6 +74,7 @@ func printPageExposures(env *cli.Env, doc *policy.Document) {
 			env.Term.Result("%s: %s", e.Role, line)
 		}
 	}
+
 	if len(untouched) > 0 {
 		env.Term.Result("%s: %s", someOf(untouched), policyfile.PageApprovesNothing)
 	}
@@ -81,6 +84,7 @@ func printPageExposures(env *cli.Env, doc *policy.Document) {
 	if len(revocable) > 0 {
 		env.Term.Result("%s: %s", someOf(revocable), policyfile.PageDenies)
 	}
+
 	hasPasskey := func(p policy.PersonEntry) bool { return len(p.Passkeys) > 0 }
 	if slices.ContainsFunc(slices.Collect(maps.Values(doc.People)), hasPasskey) {
 		env.Term.Result("all roles: %s", policyfile.PageReads)

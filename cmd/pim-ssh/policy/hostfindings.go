@@ -19,15 +19,15 @@ type hostFindingsJSON struct {
 }
 
 const (
-	// hostsTimeout is how long policy check waits for what brokers know of hosts. It works without that.
+	// hostsTimeout is how long policy check waits for the brokers before it continues without them.
 	hostsTimeout = 3 * time.Second
-	// maxHosts is how many hosts policy check names.
+	// maxHosts is the maximum number of hosts that policy check lists.
 	maxHosts = 20
 )
 
-// hostFindings returns the hosts that report that break-glass does not work there, or was not tried for too long, and
-// those that cannot record: the stewards who sign the next revision can mend that. It asks no broker where the policy has
-// neither custodians nor recordings, where this person has not joined, or may not read what hosts report.
+// hostFindings returns the hosts that report that break-glass is broken or overdue for a drill, and the hosts that
+// cannot record sessions. The stewards may be able to fix that in the next revision. It returns nothing if the policy
+// has neither custodians nor recordings, or if the user has not joined or may not read host reports.
 func hostFindings(ctx context.Context, env *cli.Env, doc *policy.Document) (breakglass, recording []hostFindingsJSON) {
 	if doc.Breakglass == nil && doc.Recordings == nil {
 		return nil, nil
@@ -36,11 +36,13 @@ func hostFindings(ctx context.Context, env *cli.Env, doc *policy.Document) (brea
 	if err != nil {
 		return nil, nil
 	}
+
 	ctx, stop := context.WithTimeout(ctx, hostsTimeout)
 	defer stop()
 	if c.Update(ctx) != nil || !c.Oversees() {
 		return nil, nil
 	}
+
 	seen, _ := hosts.Seen(ctx, c)
 	for _, host := range seen {
 		if host.Count == 0 || max(len(breakglass), len(recording)) == maxHosts || hosts.ReadReadiness(ctx, c, &host) != nil {

@@ -24,9 +24,11 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, flags EditFlags, rela
 	}
 
 	file := policyfile.File{Document: *next, HasHostLabels: true}
-	if a := c.WaitingRevision(); a != nil && len(source{File: file}.changesTo(c.Chain(), *a.Next)) == 0 { // a repetition
+	// If the same change is already waiting, the user is repeating the command.
+	if a := c.WaitingRevision(); a != nil && len(source{File: file}.changesTo(c.Chain(), *a.Next)) == 0 {
 		return printProposed(c, revision{before: c.Chain(), doc: a.Next, proof: a.Proof})
 	}
+
 	s, err := readSource(sourcePath(c.Env, flags.Path))
 	isNamed := flags.Path != ""
 	if err != nil && isNamed {

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// lockoutWarnings names the changes that leave a duty to nobody, or that a later
-// revision could not repair if they contain a mistake.
+// lockoutWarnings returns warnings about changes that leave no auditor, or that a later revision could not repair if
+// they contain a mistake.
 func lockoutWarnings(before, next *policy.Document) (lines []string) {
 	if next.Revision == 1 {
 		return nil
@@ -21,6 +21,7 @@ func lockoutWarnings(before, next *policy.Document) (lines []string) {
 	if before.HasOtherAdmin(nil, statement.Auditor) && !next.HasOtherAdmin(nil, statement.Auditor) {
 		lines = append(lines, "no user is left who can be an auditor, and the backup job cannot review anything")
 	}
+
 	withKnownKey := 0
 	for _, steward := range next.Stewards.People {
 		if slices.ContainsFunc(next.People[steward].Keys, func(key statement.Key) bool {
@@ -34,6 +35,7 @@ func lockoutWarnings(before, next *policy.Document) (lines []string) {
 			"is wrong, they cannot change or renew the policy again. It is safer to add the new key first, and remove "+
 			"the old one later")
 	}
+
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(next.Brokers)), func(name statement.BrokerName) bool {
 		was := before.Brokers[name]
 		is := next.Brokers[name]
@@ -55,7 +57,8 @@ func (r revision) movedBrokers() (names []statement.BrokerName) {
 	return names
 }
 
-// warnOfWrongAddresses connects to each broker that moves. On its own machine, it also answers at a local address.
+// warnOfWrongAddresses warns if a broker does not answer at its new address. It also warns about a local address, which
+// would pass that test on the broker's own machine.
 func (r revision) warnOfWrongAddresses(ctx context.Context, env *cli.Env) {
 	for _, name := range r.movedBrokers() {
 		next := r.doc.Brokers[name]
@@ -69,7 +72,8 @@ func (r revision) warnOfWrongAddresses(ctx context.Context, env *cli.Env) {
 	}
 }
 
-// checkABrokerAnswers refuses a move after which hosts and users could not receive a correction.
+// checkABrokerAnswers refuses a change of broker addresses if no broker answers at the revision's addresses. Hosts and
+// users could then never receive a correction.
 func (r revision) checkABrokerAnswers(ctx context.Context, env *cli.Env) error {
 	if len(r.movedBrokers()) == 0 {
 		return nil

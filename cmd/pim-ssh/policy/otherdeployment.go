@@ -10,7 +10,8 @@ import (
 // useOwnFile is the hint for a policy.yaml of another deployment, which must be neither published nor replaced.
 const useOwnFile = "run this command in the directory that has this deployment's policy.yaml"
 
-// sharesBroker reports whether two policies list a broker with the same identity key. Names such as b1 mean nothing.
+// sharesBroker reports whether two policies list a broker with the same identity key. It ignores names, because
+// unrelated deployments can both have a b1.
 func sharesBroker(a, b *policy.Document) bool {
 	for _, one := range a.Brokers {
 		for _, other := range b.Brokers {
@@ -30,7 +31,8 @@ func checkNotOfOtherProfile(env *cli.Env, chain policy.Chain, next *policy.Docum
 		return nil
 	}
 	for _, profile := range env.Profiles() {
-		dir, _ := (&cli.Env{Getenv: env.Getenv, UID: env.UID, Profile: profile}).StateDir() // Profiles has just read it
+		// Profiles has just read this directory, so StateDir cannot fail.
+		dir, _ := (&cli.Env{Getenv: env.Getenv, UID: env.UID, Profile: profile}).StateDir()
 		other, err := client.Open(client.Config{Dir: dir})
 		if err == nil && other.Chain().Deployment() != chain.Deployment() && sharesBroker(other.Policy(), next) {
 			return broker.Refusef(broker.Conflict, useOwnFile+", or use --profile "+profile,

@@ -25,7 +25,7 @@ type Outcome struct {
 // InForce reports whether the revision has taken effect.
 func (o Outcome) InForce() bool { return o.State == "in-force" }
 
-// Print prints the result of a command that has no other.
+// Print prints the outcome as the command's result: the revision's hash, or everything with --json.
 func (o Outcome) Print(env *cli.Env) error {
 	if env.JSON() {
 		return env.Term.JSON(o)
@@ -69,9 +69,10 @@ func explainState(c *cli.Connection, r revision, state string) error {
 	if err != nil {
 		return err
 	}
+
 	switch state {
 	case "in-force":
-		if c.Term.Columns() == 0 { // the client has just said so too; scripts may look for this line
+		if c.Term.Columns() == 0 { // On a terminal this would repeat the client's own message, but scripts may look for this line.
 			c.Term.Info("revision %d is now in effect", r.doc.Revision)
 		}
 	case "announced":

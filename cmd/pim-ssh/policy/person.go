@@ -14,7 +14,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// personChange is one command of policy person: its flags, and the file that it changes.
+// personChange holds the flags and the working state of a policy person subcommand.
 type personChange struct {
 	flags               EditFlags
 	account             string
@@ -78,14 +78,17 @@ func personCommand(env *cli.Env) *cobra.Command {
 	add.Flags().StringVar(&c.account, "account", "", "the new user's own `ACCOUNT` on hosts (default: NAME)")
 	add.Flags().StringSliceVar(&c.join, "group", nil, "add the user to this `GROUP`")
 	add.Flags().StringSliceVar(&c.leave, "leave", nil, "remove the user from this `GROUP`")
+
 	remove := RemoveUserCommand(env, false)
 	remove.Hidden = true
+
 	key := c.command(env, c.changeKeys, "key NAME", "add or remove a user's SSH keys in policy.yaml",
 		"  pim-ssh policy person key alice --remove all --add new.pub")
 	key.Flags().StringArrayVar(&c.addKeys, "add", nil, "a `FILE` with public keys to add, or one public key")
 	key.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "the `KEY` to remove: SHA256:…, a file, or all")
 	_ = add.RegisterFlagCompletionFunc("group", c.complete(env, groupNames)) // fails only for an unknown flag
 	_ = add.RegisterFlagCompletionFunc("leave", c.complete(env, groupNames))
+
 	cmd := &cobra.Command{Use: "person", Short: "edit users' keys and groups in policy.yaml",
 		Example: "  # Edit policy.yaml\n" +
 			"  pim-ssh policy person add hana --key hana.pub --group engineers\n\n" +
@@ -131,18 +134,19 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	if err := c.editFile(ctx, env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
 		return err
 	}
-	joined, _ := env.Connect(ctx) // nil if that fails: the file can be changed without a deployment
+	joined, _ := env.Connect(ctx) // nil on error; editing the file needs no deployment
 	warnOfRemovedKeys(ctx, env, joined, &c.before, &c.after)
 	return nil
 }
 
-// proposeChange publishes the change. Unless --policy names a file, it also works with no file or an outdated one,
-// because removing a user or a key must not wait for that.
+// proposeChange publishes the change. Unless --policy names a file, it works even if policy.yaml is missing or
+// outdated, because removing a user or a key is urgent.
 func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit func() error) error {
 	to, err := env.Connect(ctx)
 	if err != nil {
 		return err
 	}
+
 	c.newKeys = to.TakeOwnKey(ctx, c.newKeys)
 	c.flags.FileIsOptional = true
 	before, err := sourceToEdit(to, c.flags)
@@ -150,6 +154,7 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 		return err
 	}
 	c.path = before.path
+
 	if _, _, err := c.apply(before, edit); err == nil {
 		c.warnOfKeyFlag(env)
 	} else if before.isInForce(to.Chain()) {
@@ -165,6 +170,7 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 		return err
 	}
 	defer lock.Close()
+
 	before, err := readSource(c.path)
 	if err != nil {
 		return err
@@ -173,6 +179,7 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 	if err != nil {
 		return err
 	}
+
 	c.warnOfKeyFlag(env)
 	for _, warning := range newWarnings(&c.before, &c.after, env.Clock()) {
 		env.Term.Warn("warning: %s", warning)
@@ -180,6 +187,7 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 	if err := before.replace(text); err != nil {
 		return err
 	}
+
 	if env.JSON() {
 		return env.Term.JSON(editedJSON{c.path, changes})
 	}
@@ -204,7 +212,7 @@ func (c *personChange) warnOfKeyFlag(env *cli.Env) {
 	}
 }
 
-// change returns one of the methods that edit as a Change.
+// change wraps an editing method, such as c.add, as a Change.
 func (c *personChange) change(edit func() error) Change {
 	return func(e *policyfile.Editor, doc *policy.Document) error {
 		c.editor = e
@@ -213,7 +221,7 @@ func (c *personChange) change(edit func() error) Change {
 	}
 }
 
-// apply returns the edited text, and what changed in words. Changing nothing is an error.
+// apply returns the edited text and a description of the changes. It fails if nothing changes.
 func (c *personChange) apply(before source, edit func() error) (text []byte, changes []string, err error) {
 	after, err := before.with(c.change(edit))
 	if err != nil {
@@ -258,7 +266,8 @@ func (c *personChange) changeKeys() error {
 	return c.removeNamed(c.removeKeys, c.before.People[c.person].Keys, "key", func(key statement.Key) { c.editor.RemoveKey(c.person, key) })
 }
 
-// removeNamed removes those of the person's keys, or passkeys, that are named.
+// removeNamed calls remove for each key in held that matches one of the names. what is "key" or "passkey", for error
+// messages.
 func (c *personChange) removeNamed(names []string, held []statement.Key, what string, remove func(statement.Key)) error {
 	if len(held) == 0 && len(names) > 0 {
 		return cli.Missing("pim-ssh policy show", "%s has no %s", c.person, what)

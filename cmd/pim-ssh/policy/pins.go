@@ -13,12 +13,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// pinHosts adds to the next revision the pins of the keys that are no operator's any more, or need stronger MFA from
-// now on. Unless it is asked to, it does so only in a policy of version 5, which older programs cannot read, and a
-// failure is only a warning: nothing may keep stewards from removing an operator.
+// pinHosts adds pins to the next revision for keys that no longer belong to an operator, or that need stronger MFA from
+// now on. A pin lists what the key has signed so far, so that it cannot enrol more hosts.
+//
+// Without --pin-hosts (asked), it pins only if the policy already has version 5 or later, which older programs cannot
+// read. A failure is then only a warning, because nothing must prevent stewards from removing an operator.
 func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.Document, asked bool) (warning string, _ error) {
 	keys := lint.UnpinnedKeys(chain, next)
-	if !asked { // an older key may have been misused since: only a steward decides to pin that
+	if !asked { // A key that was removed earlier may have been misused since, so it is pinned only at a steward's request.
 		keys = slices.DeleteFunc(keys, func(key statement.Key) bool {
 			return !chain.Current().AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true})
 		})
@@ -26,6 +28,7 @@ func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.D
 	if len(keys) == 0 {
 		return "", nil
 	}
+
 	err := errors.New("pinning requires release 0.3.0 on all hosts and brokers")
 	if asked || next.V >= 5 {
 		err = j.addPins(ctx, next, keys)
@@ -33,6 +36,7 @@ func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.D
 	if err == nil || asked {
 		return "", err
 	}
+
 	what := "an operator's key is being removed"
 	if next.OperatorKey(keys[0]) {
 		what = "an operator's key will no longer be enough without MFA"
@@ -57,8 +61,8 @@ func (j joined) addPins(ctx context.Context, next *policy.Document, keys []state
 	return nil
 }
 
-// checkPinsAreComplete refuses a next revision whose pins lack a host that was enrolled after it was signed. Nobody
-// could use that host any more.
+// checkPinsAreComplete refuses a new revision whose pins miss a host that was enrolled after the revision was signed.
+// Publishing it would make that host unusable.
 func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
 	chain := c.Chain()
 	for _, proof := range proofs[min(uint64(len(proofs)), chain.Ref().Revision):] {
@@ -66,12 +70,14 @@ func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []state
 		chain, _ = chain.Adopt(proof)
 		next, err := policy.Parse(proof.Payload)
 		if err != nil || len(next.Pins) == 0 {
-			continue // publishing says what is wrong with it
+			continue // publishing will report a parse error
 		}
+
 		now, err := c.Pins(ctx, slices.Collect(maps.Keys(next.Pins)))
 		if err != nil {
 			c.Term.Warn("cannot check whether revision %d pins every host: %v", next.Revision, err)
 		}
+
 		for key, pins := range now {
 			if slices.ContainsFunc(pins, func(p policy.Pin) bool {
 				_, listed := slices.BinarySearch(next.Pins[key], p)

@@ -59,10 +59,12 @@ func writeTemplate(env *cli.Env, path string) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = out.WriteString(template)
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
+
 	env.Term.Result("%s", path)
 	env.Term.Info("fill in the users and their keys, add the line that pim-brokerd init prints on each broker, then "+
 		"run: pim-ssh policy sign %s --first --out chain", path)
@@ -140,7 +142,7 @@ func printNotes(env *cli.Env, notes policyfile.Errors) {
 	printRemarks(env.Term.Info, "note", notes)
 }
 
-// readText reads a policy.yaml. For one that is not there it names the command that writes one to start from.
+// readText reads a policy.yaml. If the file is missing, the error suggests how to create it.
 func readText(path string) ([]byte, error) {
 	text, err := bounded.ReadSigned(path)
 	if errors.Is(err, fs.ErrNotExist) {

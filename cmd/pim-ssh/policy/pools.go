@@ -9,22 +9,23 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// checkPoolNamesAreFree refuses a next revision that gives a pool the name of a host that an operator enrolled.
+// checkPoolNamesAreFree refuses a new revision in which a pool's name pattern matches a host that an operator enrolled.
 func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
 	if uint64(len(proofs)) <= c.Chain().Ref().Revision {
 		return nil
 	}
 	next, err := policy.Parse(proofs[len(proofs)-1].Payload)
 	if err != nil || len(next.Pools) == 0 {
-		return nil // publishing says what is wrong with it
+		return nil // publishing will report a parse error
 	}
+
 	hosts, err := c.Hosts(ctx)
 	if err != nil {
 		c.Term.Warn("cannot check whether the pool host names in revision %d are unused: %v", next.Revision, err)
 	}
 	for name, host := range hosts {
 		if host.Token.Pool != "" || poolenrol.CheckOutside(c.Policy(), host.Token) != nil {
-			continue // this revision changes nothing about it
+			continue // a pool host, or a conflict that predates this revision
 		}
 		if err := poolenrol.CheckOutside(next, host.Token); err != nil {
 			return cli.Denied("choose another pattern; or, if that machine no longer exists: pim-ssh host remove "+string(name),
@@ -34,8 +35,8 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 	return nil
 }
 
-// tellOfPoolImages says when the images of pools need the next revision. A new machine trusts the stewards in its image
-// until that image's revision expires, and cannot enrol afterwards.
+// tellOfPoolImages tells the steward when the pools' machine images must be rebuilt with the new revision. A new
+// machine trusts the stewards in its image until that image's revision expires, and cannot enrol afterwards.
 func tellOfPoolImages(env *cli.Env, before, after *policy.Document) {
 	if len(before.Pools) == 0 || len(after.Pools) == 0 {
 		return
@@ -50,7 +51,8 @@ func tellOfPoolImages(env *cli.Env, before, after *policy.Document) {
 	}
 }
 
-// restrictsSigners reports whether keys that could sign a revision may no longer be enough.
+// restrictsSigners reports whether a change removes a steward's or custodian's key, or raises the number of signatures
+// required.
 func restrictsSigners(before, after *policy.Document) bool {
 	for _, steward := range before.Stewards.People {
 		for _, key := range before.People[steward].Keys {
@@ -59,6 +61,7 @@ func restrictsSigners(before, after *policy.Document) bool {
 			}
 		}
 	}
+
 	if old := before.Breakglass; old != nil {
 		for _, key := range old.Custodians {
 			if _, stays := after.Breakglass.Custodian(key); !stays || after.Breakglass.Needed > old.Needed {

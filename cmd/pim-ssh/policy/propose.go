@@ -15,7 +15,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// signAFile is the hint for a revision that cannot wait at the brokers.
+// signAFile is the hint to show when the brokers do not support proposed revisions.
 const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml, and pass the result to the next steward"
 
 func proposeCommand(env *cli.Env) *cobra.Command {
@@ -33,12 +33,14 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := sourcePath(env, strings.Join(args, ""))
-			// Another command must not publish an edit between reading the file and fetching the policy that it follows.
+			// Hold the lock from reading the file until the current policy is fetched, so that no other command
+			// publishes an edit in between.
 			lock, err := env.LockFile(cmd.Context(), path)
 			if err != nil {
 				return err
 			}
 			defer lock.Close()
+
 			data, err := bounded.ReadSigned(path)
 			if err != nil {
 				return cli.Invalid(exportHint(path), "%v", err)
@@ -46,16 +48,18 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			if isChainFile(data) {
 				return apply(cmd.Context(), env, path, data)
 			}
+
 			file, err := policyfile.Parse(path, data)
 			if err != nil {
 				return err
 			}
 			printNotes(env, file.Notes)
+
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
 			}
-			_ = lock.Close() // other commands need not wait for the question
+			_ = lock.Close() // do not block other commands during the confirmation prompt
 			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},
 	}
@@ -81,6 +85,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			if isChosen && err != nil {
 				return err
 			}
+
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -88,15 +93,17 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			if err := checkSteward(c); err != nil {
 				return err
 			}
+
 			if !isChosen {
 				lifetime = keptTerm(cmd.Context(), c)
 			}
 			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
-			file.Document.Pins = nil // those of earlier revisions stay in force
+			file.Document.Pins = nil // the pins of earlier revisions stay in force
 			flags.isEdit = true
 			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},
 	}
+
 	cmd.Flags().StringVar(&expires, "expires", "", "how long the policy stays valid, as a `DURATION` from now "+
 		"(default: its current term)")
 	flags.addProposeFlags(cmd)
@@ -119,15 +126,16 @@ func propose(ctx context.Context, c *cli.Connection, base policy.Chain, file pol
 	return printProposed(c, r)
 }
 
-// submit signs a file as the revision after base and hands it to the brokers. It refuses before anything is signed what
-// the brokers would not take.
+// submit signs a file as the revision after base, and sends it to the brokers. Before signing, it checks that the
+// brokers would accept the revision.
 //
 // base must be the policy from which the file was made. The connection may have fetched a newer revision since, and the
-// file would silently undo that one's changes.
+// file would silently undo that revision's changes.
 func submit(ctx context.Context, c *cli.Connection, base policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	if err := checkSteward(c); err != nil {
 		return revision{}, err
 	}
+
 	j := joined{c, true}
 	r, err := j.draft(ctx, c.Env, base, file, flags)
 	if err != nil {
@@ -137,6 +145,7 @@ func submit(ctx context.Context, c *cli.Connection, base policy.Chain, file poli
 	if err != nil {
 		return revision{}, err
 	}
+
 	switch waiting, err := c.Proposal(ctx); {
 	case errors.Is(err, client.ErrNoProposals):
 		if need.Threshold > 1 || need.Needed > 0 {
@@ -147,6 +156,7 @@ func submit(ctx context.Context, c *cli.Connection, base policy.Chain, file poli
 	case waiting != nil:
 		return revision{}, anotherIsWaiting(c, waiting)
 	}
+
 	err = signAndSend(ctx, c, &r, flags)
 	return r, err
 }
@@ -169,7 +179,7 @@ func checkSteward(c *cli.Connection) error {
 	return nil
 }
 
-// signAndSend shows a revision, asks, signs, and publishes it or lets it wait for more signatures.
+// signAndSend shows a revision and asks for confirmation, then signs it and sends it to the brokers.
 func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags signFlags) error {
 	j := joined{c, true}
 	if err := r.checkBrokers(); err != nil {
@@ -178,7 +188,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := r.checkABrokerAnswers(ctx, c.Env); err != nil {
 		return err
 	}
-	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" { // custodians' signatures end the wait
+	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" { // custodians' signatures skip the delay
 		return err
 	}
 	if err := checkPinsAreComplete(ctx, c, r.proofs()); err != nil {
@@ -187,6 +197,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := checkPoolNamesAreFree(ctx, c, r.proofs()); err != nil {
 		return err
 	}
+
 	signer, err := findSigner(ctx, c.Env, flags, *r)
 	if err != nil {
 		return err
@@ -194,7 +205,8 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := r.confirm(ctx, c.Env, flags.custodian != "", flags.Yes, "sign this revision?"); err != nil {
 		return err
 	}
-	// The person may have read for a long time.
+
+	// The user may have spent a long time reading, so check again for a newer revision.
 	if err := c.Update(ctx); err != nil {
 		return err
 	}
@@ -206,18 +218,20 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 			return err
 		}
 	}
+
 	if err := j.addSignature(ctx, r, signer); err != nil {
 		return err
 	}
 	return send(ctx, c, *r)
 }
 
-// send publishes a revision that has all its signatures, and otherwise lets it wait for more.
+// send publishes a revision that has all its signatures, and otherwise proposes it to the other stewards.
 func send(ctx context.Context, c *cli.Connection, r revision) error {
 	_, complete, err := r.complete()
 	if err != nil {
 		return err
 	}
+
 	reportGrants := watchGrants(ctx, c)
 	if complete {
 		if err = checkPinsAreComplete(ctx, c, r.proofs()); err == nil {
@@ -226,6 +240,7 @@ func send(ctx context.Context, c *cli.Connection, r revision) error {
 	} else {
 		err = c.Propose(ctx, r.proof)
 	}
+
 	if broker.KindOf(err) != broker.Unavailable && isOvertaken(ctx, c, r) {
 		return lostRace(c, r.before, r.isEdit)
 	}

@@ -49,10 +49,12 @@ func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
 		if review == nil {
 			continue
 		}
+
 		all, err := eligibility.Of(ctx, to, role)
 		if err != nil {
 			return err
 		}
+
 		var people []statement.Person
 		for _, e := range all {
 			if e.Outcome == alert.Remove && (e.By != "" || review.SilenceRemoves) && c.before.Eligible(e.Person, role) {
@@ -60,6 +62,7 @@ func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
 				people = append(people, e.Person)
 			}
 		}
+
 		othersStay := slices.ContainsFunc(c.before.Roles[role].AskerNames(), func(n policy.Name) bool { return c.before.IssuerOf(n) != "" })
 		if len(people) > 0 && len(people) == len(c.before.EligiblePeople(role, 0)) && !othersStay {
 			to.Term.Warn("no eligible user would be left for %s, so it was not changed: remove the role in an editor", role)

@@ -13,23 +13,25 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// published is the policy as the brokers have it. Every revision is verified. That none is newer, and that the delay of
-// each has ended, is only what a broker reports.
+// published is the policy as the brokers have it. The signatures of every revision are verified. The client cannot
+// verify that there is no newer revision, or that each revision's delay has ended.
 type published struct {
 	chain     policy.Chain
 	announced *policy.Document // the next revision, if it is waiting for its delay to end
 	waiting   *policy.Document // the next revision, if it is waiting for signatures and this user may know that
 }
 
-// readPublished asks a broker that proves a key of the chain's newest revision. It needs no key of its own, and saves nothing.
+// readPublished fetches the policy from a broker, which must authenticate with a key from the newest known revision. It
+// needs no user key, and saves nothing.
 func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (published, error) {
 	brokers, err := api.NewClient(api.Config{Policy: known.Current(), Address: env.Getenv("PIM_SSH_BROKER")})
 	if err != nil {
 		return published{}, err
 	}
 	defer brokers.Close()
+
 	var last api.Policies
-	// The broker must send the newest known revision itself: that revision may have been signed, but never published.
+	// Fetch the newest known revision again, because it may have been signed but never published.
 	chain, err := extend(known.Until(known.Ref().Revision-1), known.Deployment(), func(after uint64) ([]statement.Proof, error) {
 		var err error
 		last, err = brokers.PackedPolicies(ctx, after)
@@ -38,10 +40,12 @@ func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (publi
 	if err != nil {
 		return published{}, err
 	}
+
 	if chain.Until(known.Ref().Revision).Ref() != known.Ref() {
 		return published{}, cli.Denied("tell the stewards and an operator", "the brokers do not have revision %d, %s, "+
 			"although it is signed", known.Ref().Revision, known.Ref().Hash)
 	}
+
 	p := published{chain: chain}
 	if last.Announced != nil {
 		if next, err := chain.Adopt(*last.Announced); err == nil {
@@ -51,13 +55,15 @@ func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (publi
 	return p, nil
 }
 
-// readAsStranger is readPublished for a computer that has not joined. It learns the brokers' keys from the history that
-// any address in the file sends, so the file need not be trusted.
+// readAsStranger is like readPublished, for a computer that has not joined. It takes only the brokers' addresses from
+// the file. Their keys come from the fetched history, which is verified against the deployment ID, so the file need not
+// be trusted.
 func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.Document) (published, error) {
 	deployment, err := statement.ParseHash(id)
 	if err != nil {
 		return published{}, cli.Usage("a steward sees the ID with: pim-ssh account whoami", "invalid --deployment: %v", err)
 	}
+
 	var failures []error
 	for _, name := range slices.Sorted(maps.Keys(file.Brokers)) {
 		address := cmp.Or(env.Getenv("PIM_SSH_BROKER"), file.Brokers[name].Address)
@@ -74,7 +80,7 @@ func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.D
 	return published{}, errors.Join(failures...)
 }
 
-// FetchAll returns every revision that the server at an address has of a deployment. It verifies their signatures, but not
+// FetchAll downloads all revisions of a deployment from the server at address. It verifies their signatures, but not
 // that their delays have passed.
 func FetchAll(ctx context.Context, address string, deployment statement.Hash) (policy.Chain, error) {
 	return extend(policy.Chain{}, deployment, func(after uint64) ([]statement.Proof, error) {
@@ -82,7 +88,8 @@ func FetchAll(ctx context.Context, address string, deployment statement.Hash) (p
 	})
 }
 
-// extend verifies and adds the revisions that fetch returns, until it returns none. The result has at least one.
+// extend verifies and appends the revisions that fetch returns, until there are no more. On success, the chain is not
+// empty.
 func extend(chain policy.Chain, deployment statement.Hash, fetch func(after uint64) ([]statement.Proof, error)) (policy.Chain, error) {
 	const hint = "check the deployment ID, and the brokers' addresses in the file"
 	for {
@@ -95,6 +102,7 @@ func extend(chain policy.Chain, deployment statement.Hash, fetch func(after uint
 		case len(page) == 0:
 			return chain, nil
 		}
+
 		expected := chain.Ref().Revision + uint64(len(page))
 		chain, err = chain.Extend(page, policy.Chain.Adopt)
 		if chain.Ref().Revision != expected {

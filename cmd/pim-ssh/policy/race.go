@@ -11,12 +11,13 @@ import (
 // isOvertaken reports whether the brokers have adopted another revision with the same number.
 func isOvertaken(ctx context.Context, c *cli.Connection, r revision) bool {
 	if c.Chain().Place(r.ref()) == policy.Ahead {
-		_ = c.Update(ctx) // without an answer, the caller reports its own result
+		_ = c.Update(ctx) // if no broker answers, assume that r was not overtaken
 	}
 	return c.Chain().Place(r.ref()) == policy.Foreign
 }
 
-// lostRace is the refusal of a change to base, once the connection has a newer revision.
+// lostRace returns the error for a change that was overtaken by another revision. The connection must already have the
+// revision after base.
 func lostRace(c *cli.Connection, base policy.Chain, isEdit bool) error {
 	hint := "run this command again"
 	if !isEdit { // the same file would undo the other revision

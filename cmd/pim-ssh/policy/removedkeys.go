@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// removedKey is a key that one document lists for a person, and the next for nobody.
+// removedKey is a user's key that the next revision no longer lists for anyone.
 type removedKey struct {
 	key statement.Key
 	of  statement.Person
@@ -25,9 +25,10 @@ func removedKeys(before, after *policy.Document) (removed []removedKey) {
 			stays[key] = true
 		}
 	}
+
 	for _, person := range slices.Sorted(maps.Keys(before.People)) {
 		if before.Blocker(person) {
-			continue // it has no account
+			continue // a blocker has no account on hosts
 		}
 		for _, key := range before.People[person].Keys {
 			if !stays[key] {
@@ -38,13 +39,14 @@ func removedKeys(before, after *policy.Document) (removed []removedKey) {
 	return removed
 }
 
-// warnOfRemovedKeys says where the keys that a change removes still open accounts, and how to stop that. c is nil when
-// no broker can be asked.
+// warnOfRemovedKeys warns that keys removed from the policy may still work through authorized_keys, and explains how to
+// block them. c is nil if no broker can be contacted.
 func warnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, before, after *policy.Document) {
 	removed := removedKeys(before, after)
 	if len(removed) == 0 {
 		return
 	}
+
 	uses, blocked, unknown := readKeyUses(ctx, c)
 	for _, r := range removed {
 		isBlocked := slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == r.key })
@@ -63,13 +65,14 @@ func warnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, bef
 				r.key.Fingerprint())
 		}
 	}
+
 	uses.PrintGaps(env)
 	if unknown != "" {
 		env.Term.Warn("  cannot read which keys the hosts report (%s): pim-ssh audit standing", unknown)
 	}
 }
 
-// connection returns nil unless a broker has answered.
+// connection returns the connection if a broker has answered, and otherwise nil.
 func (j joined) connection() *cli.Connection {
 	if !j.online {
 		return nil
@@ -77,7 +80,8 @@ func (j joined) connection() *cli.Connection {
 	return j.c
 }
 
-// readKeyUses also returns why hosts' reports are not known, or "".
+// readKeyUses returns where hosts report that keys are authorised, and which keys are blocked. If the reports cannot be
+// read, the string says why.
 func readKeyUses(ctx context.Context, c *cli.Connection) (standing.KeyUses, []broker.BlockedKey, string) {
 	if c == nil {
 		return standing.KeyUses{}, nil, "no broker was contacted"

@@ -42,6 +42,7 @@ func requireMFACommand(env *cli.Env) *cobra.Command {
 			return outcome.Print(env)
 		}),
 	}
+
 	cmd.Flags().StringVar(&key, "key", "", "add and sign with the security key in `FILE`, instead of creating one")
 	cmd.Flags().BoolVar(&noPIN, "no-pin", false, "require only a touch of the security key, not its PIN")
 	flags.Add(cmd)
@@ -63,6 +64,7 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 		return Outcome{}, cli.Invalid("pim-ssh user add "+string(others[0])+" --security-key", "MFA would lock out the "+
 			"stewards and operators who have no security key in the policy: %s", cli.List(others))
 	}
+
 	file, err := readSource(sourcePath(c.Env, flags.Path))
 	if err != nil {
 		return Outcome{}, err
@@ -75,6 +77,7 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 		}
 		own = []statement.Key{created.Key}
 	}
+
 	isListed := func(doc *policy.Document) bool { return len(cli.Without(own, doc.People[c.Person()].Keys...)) == 0 }
 	if !isListed(c.Policy()) || !isListed(&file.Document) {
 		outcome, err := Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
@@ -90,6 +93,7 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 			return outcome, err
 		}
 	}
+
 	c.SigningKey = wanted.Name
 	return Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
 		if factor.StrongerThan(doc.Stewards.SecondFactor) {

@@ -67,10 +67,12 @@ func test(ctx context.Context, env *cli.Env, path, policyPath string) error {
 		return err
 	}
 	printNotes(env, scenarios.Notes)
+
 	played, err := simulate.Run(doc, scenarios)
 	if err != nil {
 		return err
 	}
+
 	wrong := 0
 	untried := map[string]bool{}
 	for _, one := range played {
@@ -84,6 +86,7 @@ func test(ctx context.Context, env *cli.Env, path, policyPath string) error {
 			return err
 		}
 	}
+
 	if len(untried) > 0 {
 		env.Term.Info("not tested: %s", strings.Join(slices.Sorted(maps.Keys(untried)), ", "))
 	}
@@ -107,7 +110,7 @@ func policyToTest(ctx context.Context, env *cli.Env, path string) (policy.Docume
 	return *c.Policy(), nil
 }
 
-// printScenario prints one line for a scenario, and below it what differs from what it expects.
+// printScenario prints one line for a scenario, followed by any differences from the expected result.
 func printScenario(env *cli.Env, path string, p simulate.Result) error {
 	wrong := p.Differences()
 	if env.JSON() {
@@ -118,6 +121,7 @@ func printScenario(env *cli.Env, path string, p simulate.Result) error {
 		env.Term.Result("%s     %s", term.Cell{Text: "ok", Tone: term.Good}, p.Name)
 		return nil
 	}
+
 	env.Term.Result("%s  %s", term.Cell{Text: "wrong", Tone: term.Danger}, p.Name)
 	env.Term.Result("       %s:%d", path, p.Line)
 	for _, one := range wrong {

@@ -14,8 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// readsAsTyped matches the values that YAML does not cut short. Outside quotes and brackets, # can start a comment, and
-// a comma can end the value.
+// readsAsTyped matches values that can be written to YAML without quoting. Outside quotes and brackets, # can start a
+// comment, and a comma can end the value.
 var readsAsTyped = text.LazyRegexp(`^[^#,]*$|^ *["'[{].*["'\]}] *$`)
 
 const setExample = "pim-ssh policy edit stewards.threshold=2"
@@ -39,6 +39,8 @@ func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) 
 	if err != nil {
 		return err
 	}
+
+	// Catch misspelt names of roles, groups and users, which would otherwise create new ones.
 	doc := c.Policy()
 	names := map[string][]string{"roles": cli.RoleNames(doc), "groups": groupNames(doc), "people": userNames(doc)}
 	for _, setting := range settings {
@@ -56,6 +58,7 @@ func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) 
 		}
 		env.Term.Warn("warning: %s", problem)
 	}
+
 	return ProposeEdit(ctx, c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
 		ApplySettings(e, settings)
 		return nil
@@ -73,7 +76,7 @@ func CheckSettings(settings []string, hint string) error {
 	return nil
 }
 
-// ApplySettings writes KEY=VALUE arguments below a path of keys.
+// ApplySettings applies KEY=VALUE arguments. Each KEY is relative to the YAML path in below.
 func ApplySettings(e *policyfile.Editor, settings []string, below ...string) {
 	for _, setting := range settings {
 		key, value, _ := strings.Cut(setting, "=")

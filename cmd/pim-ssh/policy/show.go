@@ -76,6 +76,7 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	if !known {
 		return cli.Missing("pim-ssh policy log", "no such policy revision: %d", number)
 	}
+
 	write := func(t *term.Terminal) error {
 		if c.JSON() {
 			return t.JSON(jsontext.Value(c.Chain().Proof(number).Payload))
@@ -83,6 +84,7 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 		t.Bytes([]byte(policyfile.Write(doc)))
 		return nil
 	}
+
 	if !c.JSON() {
 		c.Term.Info("revision %d, expires %s", number, c.Time(doc.Expires))
 	}
@@ -90,6 +92,7 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	if out == "" || out == "-" {
 		return write(c.Term)
 	}
+
 	var text bytes.Buffer
 	if err := write(term.New(&text, io.Discard, term.Options{})); err != nil {
 		return err
@@ -97,7 +100,7 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	return saveExport(c.Env, out, text.Bytes(), replace)
 }
 
-// saveExport writes the file of --out. It never loses what the file contained.
+// saveExport writes the --out file. It overwrites different content only if replace is set, and then keeps a backup.
 func saveExport(env *cli.Env, path string, text []byte, replace bool) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return cli.Invalid("leave out --out, and redirect the output with >", "%s is not a regular file", path)
@@ -106,6 +109,7 @@ func saveExport(env *cli.Env, path string, text []byte, replace bool) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	if len(old) > 0 && !bytes.Equal(old, text) {
 		if !replace {
 			return broker.Refusef(broker.Conflict, "add --replace, or choose another name with --out",
@@ -128,8 +132,8 @@ type revisionJSON struct {
 	Signers  []statement.Person `json:"signers"`
 	Changes  []string           `json:"changes"`
 
-	Custodians []policy.CustodianName `json:"custodians,omitempty"` // who signed besides, or in place of stewards
-	From       statement.Time         `json:"from,omitzero"`        // when this account follows what is announced
+	Custodians []policy.CustodianName `json:"custodians,omitempty"` // custodians who signed with or instead of stewards
+	From       statement.Time         `json:"from,omitzero"`        // when an announced revision takes effect for this client
 }
 
 func logCommand(env *cli.Env) *cobra.Command {
@@ -161,6 +165,7 @@ func printLog(c *cli.Connection) error {
 		doc, _ := c.Chain().At(number)
 		entries = append(entries, newRevisionJSON(before, doc, c.Chain().Proof(number)))
 	}
+
 	for _, entry := range entries {
 		if c.JSON() {
 			if err := c.Term.JSON(entry); err != nil {
@@ -180,13 +185,14 @@ func printLog(c *cli.Connection) error {
 			{Label: "changes", Lines: entry.Changes},
 		}})
 	}
+
 	if a := c.WaitingRevision(); a != nil && !c.JSON() {
 		c.Term.Info("any steward can stop revision %d before it takes effect: pim-ssh policy stop", a.Revision)
 	}
 	return nil
 }
 
-// newRevisionJSON describes a revision. The one before it is nil for the first.
+// newRevisionJSON describes a revision. before is the previous revision, or nil for the first.
 func newRevisionJSON(before, doc *policy.Document, proof statement.Proof) revisionJSON {
 	stewards := before
 	if before == nil {
@@ -194,7 +200,7 @@ func newRevisionJSON(before, doc *policy.Document, proof statement.Proof) revisi
 	}
 	entry := revisionJSON{Revision: doc.Revision, Hash: proof.Hash(), Expires: doc.Expires,
 		Changes: policyfile.Difference(before, doc)}
-	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // verified when the chain was walked
+	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // already verified as part of the chain
 	signed, _ := stewards.Signatures(doc, signers)
 	entry.Signers = signed.Stewards
 	entry.Custodians = signed.Custodians

@@ -25,7 +25,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// partialSuffix marks a chain file whose last revision still lacks signatures.
+// partialSuffix marks a signed policy file whose last revision still lacks signatures.
 const partialSuffix = ".partial"
 
 // Help texts of the flags that several commands have.
@@ -36,7 +36,7 @@ const (
 		"release 0.3.0 everywhere)"
 )
 
-// signFlags are those of policy sign, and its argument. The commands that propose and approve have some of them.
+// signFlags holds the flags and the argument of policy sign. The commands that propose and approve use a subset.
 type signFlags struct {
 	cli.SignFlags
 	file, out, chain, person, custodian string
@@ -54,7 +54,7 @@ type signedJSON struct {
 	Needed     int            `json:"needed"`
 	Complete   bool           `json:"complete"`
 
-	// Where custodians have signed, or have to.
+	// These are set only if custodians have signed or must sign.
 	Custodians       int `json:"custodians,omitzero"`
 	CustodiansNeeded int `json:"custodians_needed,omitzero"`
 }
@@ -84,6 +84,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 			return sign(cmd.Context(), env, flags)
 		},
 	}
+
 	set := cmd.Flags()
 	set.BoolVar(&flags.first, "first", false, "start a new deployment with this file as its first revision")
 	set.StringVar(&flags.chain, "chain", "", "the `CHAINFILE` that the new revision follows (default: that of the "+
@@ -105,6 +106,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if isChainFile(data) {
 		return cosign(ctx, env, flags, data)
 	}
+
 	chain, j, err := chainToFollow(ctx, env, flags)
 	if err != nil {
 		return err
@@ -117,6 +119,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
+
 	// Scripts have always signed their own file without --yes, so only a user at a terminal is asked.
 	if !flags.Yes && term.IsTerminal(os.Stdin) {
 		if err := r.confirm(ctx, env, flags.custodian != "", flags.Yes, "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
@@ -130,17 +133,20 @@ func isChainFile(data []byte) bool {
 	return bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte(`{"payload"`))
 }
 
-// draft compiles a file as the revision after a chain, and applies the guards and warnings of a first signature.
+// draft builds the unsigned revision that follows chain from a policy file. It runs the checks and prints the warnings
+// for the first signer.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	next := file.Next(chain, env.Clock().Add(file.Lifetime))
 	if err := checkNotOfOtherProfile(env, chain, &next); err != nil {
 		return revision{}, err
 	}
+
 	unpinned, err := j.pinHosts(ctx, chain, &next, flags.pinHosts)
 	if err != nil {
 		return revision{}, err
 	}
 	j.upgradeSSO(ctx, env, chain, &next, flags.upgrade)
+
 	r, err := newRevision(chain, next)
 	if err != nil {
 		return revision{}, err
@@ -149,6 +155,7 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	if _, err := j.inspect(ctx, env, &r, flags); err != nil {
 		return revision{}, err
 	}
+
 	if unpinned != "" {
 		env.Term.Warn("%s\n  to pin them, in this revision or a later one: pim-ssh policy propose --pin-hosts", unpinned)
 	}
@@ -157,7 +164,7 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	return r, nil
 }
 
-// inspect applies the guards and prints the warnings that come before every signature. A terminal gets the changes
+// inspect runs the checks and prints the warnings that come before every signature. On a terminal it prints the changes
 // first, so that they do not push the warnings off the screen.
 func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags signFlags) (signedAnother bool, _ error) {
 	j.readEffects(ctx, r)
@@ -166,8 +173,9 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 		env.Term.StderrCard(r.card(lines))
 		r.summary = &term.Card{Fields: []term.Field{{Label: "summary", Lines: summary}}}
 	}
+
 	if err := j.checkNumberIsFree(ctx, *r); err != nil {
-		signsToFile := flags.file != "" // then --chain may name an old revision, which is no race
+		signsToFile := flags.file != "" // With policy sign, the conflict may come from an old --chain file rather than from a race.
 		if !signsToFile && isOvertaken(ctx, j.c, *r) {
 			return false, lostRace(j.c, r.before, r.isEdit)
 		}
@@ -176,6 +184,7 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 	if err := j.checkReadable(ctx, env, *r, flags.AllowUnreadable); err != nil {
 		return false, err
 	}
+
 	if !flags.isEdit {
 		warnOfUndoing(env, r.before, r.doc)
 	}
@@ -183,8 +192,8 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 	return j.warnOfSecondSignature(*r)
 }
 
-// chainToFollow returns the chain that the new revision follows, and what the person joined if that is the same
-// deployment.
+// chainToFollow returns the chain that the new revision follows. If the user has joined that deployment, it also
+// returns their connection to it.
 func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.Chain, joined, error) {
 	switch {
 	case flags.first && flags.chain != "":
@@ -205,6 +214,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 		j := update(ctx, c)
 		return c.Chain(), j, nil
 	}
+
 	data, err := bounded.ReadSigned(flags.chain)
 	if err != nil {
 		return policy.Chain{}, joined{}, cli.Invalid("pim-ssh policy sign FILE --chain CHAINFILE", "%v", err)
@@ -214,6 +224,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 		return policy.Chain{}, joined{}, cli.Denied("ask a steward for the signed policy file",
 			"the signed policy file %s failed verification: %v", flags.chain, err)
 	}
+
 	if c, err := env.Offline(); err == nil && c.Chain().Deployment() == chain.Deployment() {
 		return chain, update(ctx, c), nil
 	}
@@ -222,14 +233,14 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 
 // revision is a policy revision that is being signed.
 type revision struct {
-	before policy.Chain // the revisions before it; zero: it is the first
+	before policy.Chain // the earlier revisions; zero for the first revision
 	doc    *policy.Document
-	proof  statement.Proof // with the signatures so far
-	isEdit bool            // as in signFlags
+	proof  statement.Proof // the payload, and the signatures collected so far
+	isEdit bool            // see signFlags.isEdit
 
 	labelEffects hosts.LabelEffects // see readEffects
 	affected     term.Field         // the grants and requests that it ends or changes
-	summary      *term.Card         // replaces the changes, once a terminal has shown them
+	summary      *term.Card         // shown instead of the full changes if the terminal has already shown them
 	isConfirmed  bool               // the signer has seen it and agreed
 }
 
@@ -255,10 +266,10 @@ func (r revision) ref() statement.PolicyRef {
 	return statement.PolicyRef{Revision: r.doc.Revision, Hash: r.proof.Hash()}
 }
 
-// proofs returns the chain up to and with the revision.
+// proofs returns the earlier revisions followed by this one.
 func (r revision) proofs() []statement.Proof { return append(r.before.Export(), r.proof) }
 
-// newWarnings returns what policy check says of one document, and did not say of the one before it.
+// newWarnings returns the warnings of policy check that apply to after but not to before.
 func newWarnings(before, after *policy.Document, now statement.Time) (lines []string) {
 	known := map[string]bool{}
 	for _, warning := range lint.Warnings(before, now) {
@@ -272,7 +283,7 @@ func newWarnings(before, after *policy.Document, now statement.Time) (lines []st
 	return lines
 }
 
-// withEffects adds to the lines of a difference what follows from them on hosts.
+// withEffects appends the revision's effects on hosts to its list of changes.
 func (r revision) withEffects(lines []string) []string {
 	lines = append(lines, policyfile.NewlyGrantOnly(r.before.Current(), r.doc)...)
 	lines = append(lines, policyfile.NewlyRefused(r.before, r.doc)...)
@@ -297,12 +308,14 @@ func (r revision) card(difference []string) term.Card {
 		[]term.Field{term.NewField("hash", r.proof.Hash().String())})}
 }
 
-// cosign adds a signature to a revision that another steward wrote. So it shows the revision and asks.
+// cosign adds a signature to a signed policy file from another steward, after showing the revision and asking for
+// confirmation.
 func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) error {
 	proofs, err := client.ParseChainFile(data)
 	if err != nil {
 		return cli.Invalid("ask the steward for the file again", "%s is not a signed policy file: %v", flags.file, err)
 	}
+
 	r := revision{proof: proofs[len(proofs)-1]}
 	if len(proofs) > 1 {
 		if r.before, err = client.VerifyChain(proofs[:len(proofs)-1]); err != nil {
@@ -316,6 +329,7 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if err != nil {
 		return cli.Denied("do not sign; show the file to the other stewards", "%s: %v", flags.file, err)
 	}
+
 	var j joined // custodians and the first stewards may not have joined
 	if c, err := env.Offline(); err == nil {
 		j = update(ctx, c)
@@ -326,11 +340,13 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if _, err := j.inspect(ctx, env, &r, flags); err != nil {
 		return err
 	}
+
 	if !flags.Yes {
 		if err := r.confirm(ctx, env, flags.custodian != "", flags.Yes, "add your signature to this revision?"); err != nil {
 			return err
 		}
 	}
+
 	if flags.out == "" {
 		flags.out = strings.TrimSuffix(flags.file, partialSuffix)
 	}
@@ -352,8 +368,8 @@ func (r *revision) confirm(ctx context.Context, env *cli.Env, asCustodian, yes b
 	return err
 }
 
-// checkBrokers refuses a revision that keeps none of the brokers' names. Nobody in it would have a vote, so brokers
-// refuse it too. A later revision could not repair it, because a restore goes through every revision.
+// checkBrokers refuses a revision that keeps none of the brokers' names. No broker would then have a vote, so brokers
+// refuse it too. A later revision could not repair it, because a restore replays every revision.
 func (r revision) checkBrokers() error {
 	before := slices.Sorted(maps.Keys(r.before.Current().Brokers))
 	if len(before) == 0 || slices.ContainsFunc(before, func(name statement.BrokerName) bool {
@@ -369,17 +385,19 @@ func (r revision) checkBrokers() error {
 // ErrNotSigned is returned when the steward answers no.
 var ErrNotSigned = errors.New("nothing was signed")
 
-// signToFile signs, and writes the chain file: whole, or partial while stewards are missing.
+// signToFile signs a revision and writes the signed policy file. The file name ends in .partial if more signatures are
+// needed.
 func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r revision) error {
 	if err := r.checkBrokers(); err != nil {
 		return err
 	}
-	if err := context.Cause(ctx); err != nil { // Ctrl-C while no broker answered
+	if err := context.Cause(ctx); err != nil { // the user pressed Ctrl-C while waiting for brokers
 		return err
 	}
 	if err := checkReplaceable(flags.out); err != nil { // before signing, because a signature cannot be taken back
 		return err
 	}
+
 	signer, err := findSigner(ctx, env, flags, r)
 	if err != nil {
 		return err
@@ -391,6 +409,7 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	if err != nil {
 		return err
 	}
+
 	path := cmp.Or(flags.out, "policy.chain")
 	if !complete {
 		path += partialSuffix
@@ -399,6 +418,7 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	if err != nil {
 		return err
 	}
+
 	_, missing := os.Lstat(path)
 	if err := cli.WriteFile(path, data, 0o644); err != nil {
 		return err
@@ -409,7 +429,7 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	return printSigned(env, r, path, complete, announced)
 }
 
-// complete reports whether enough people have signed. If the revision has a delay, it also returns that.
+// complete reports whether the revision has enough signatures. announced is set if it takes effect only after a delay.
 func (r revision) complete() (announced *policy.Announced, complete bool, err error) {
 	if r.doc.Revision == 1 {
 		_, err = policy.Genesis(r.proof)
@@ -434,10 +454,12 @@ func printSigned(env *cli.Env, r revision, path string, complete bool, announced
 		return env.Term.JSON(signedJSON{path, r.doc.Revision, r.proof.Hash(), len(have.Stewards),
 			have.Threshold, complete, len(have.Custodians), have.Needed})
 	}
+
 	if !r.isConfirmed {
 		env.Term.StderrCard(r.change())
 	}
 	env.Term.Result("%s", path)
+
 	switch {
 	case !complete:
 		r.printMissing(env, have, path)

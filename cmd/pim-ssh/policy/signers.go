@@ -49,6 +49,7 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	if r.doc.Revision == 1 {
 		return nil, cli.Usage("pim-ssh policy sign FILE --first", "the first revision can only be signed by its stewards")
 	}
+
 	custodians := r.signedBy().Custodians()
 	key, is := custodians[policy.CustodianName(flags.custodian)]
 	switch {
@@ -61,6 +62,7 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	case slices.Contains(have.Custodians, policy.CustodianName(flags.custodian)):
 		return nil, cli.Denied("ask another custodian to sign", "%s has already signed this revision", flags.custodian)
 	}
+
 	signer, err := env.Keys("").Find(ctx, env.SigningKey, []statement.Key{key})
 	switch {
 	case err != nil && env.SigningKey == "":
@@ -75,8 +77,8 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	return signer, err
 }
 
-// stewardKey finds the key of a steward who has not signed yet: of the person named, else of the person who joined,
-// else of any steward whose key is here.
+// stewardKey finds the key of a steward who has not signed yet. That is the user named with --user, or else the user
+// who joined, or else any steward whose key is on this computer.
 func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 	have policy.Signatures) (ssh.Signer, error) {
 	doc := r.signedBy()
@@ -88,18 +90,21 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 			usualKey = s.Key
 		}
 	}
+
 	if person != "" && !doc.Steward(person) {
 		return nil, cli.Denied("ask one of: "+cli.List(doc.Stewards.People), "%s is not a steward", person)
 	}
 	if slices.Contains(have.Stewards, person) {
 		return nil, cli.Denied("ask another steward to sign", "%s has already signed this revision", person)
 	}
+
 	accepted := []statement.Key{}
 	for _, steward := range doc.Stewards.People {
 		if (person == "" || steward == person) && !slices.Contains(have.Stewards, steward) {
 			accepted = append(accepted, doc.People[steward].Keys...)
 		}
 	}
+
 	touch := keys.Touches[doc.RevisionFactor(r.doc)]
 	if touch != client.NoTouch {
 		if err := r.checkSecurityKeysAreListed(); err != nil {
@@ -109,7 +114,8 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, touch) // addSignature checks the PIN
 }
 
-// checkSecurityKeysAreListed refuses a revision that requires security keys which only it lists: nobody could sign it.
+// checkSecurityKeysAreListed refuses a revision that must be signed with security keys if too few stewards have one in
+// the current policy. Keys that the revision itself adds cannot sign it.
 func (r revision) checkSecurityKeysAreListed() error {
 	doc := r.signedBy()
 	lacking := slices.DeleteFunc(slices.Clone(doc.Stewards.People), doc.HasSecurityKey)
@@ -120,13 +126,14 @@ func (r revision) checkSecurityKeysAreListed() error {
 		"a revision that requires security keys must be signed with them, but the current policy lists none for %s", cli.List(lacking))
 }
 
-// printMissing says who still has to sign, and what they type.
+// printMissing prints who still has to sign, and the command that they should run.
 func (r revision) printMissing(env *cli.Env, have policy.Signatures, path string) {
 	if have.Needed == 0 && len(have.Custodians) == 0 {
 		env.Term.Info("%d of %d stewards have signed; the next one runs: pim-ssh policy sign %s", len(have.Stewards),
 			have.Threshold, path)
 		return
 	}
+
 	doc := r.signedBy()
 	needed := max(have.Needed, doc.Breakglass.Needed)
 	env.Term.Info("%d of %d stewards and %d of %d custodians have signed", len(have.Stewards), have.Threshold,
@@ -135,6 +142,7 @@ func (r revision) printMissing(env *cli.Env, have policy.Signatures, path string
 		env.Term.Info("it takes effect once %s signed, or %s after %d custodians have signed instead",
 			countHave(have.Threshold, "steward"), text.DurationInOneUnit(doc.Breakglass.Delay), needed)
 	}
+
 	stewards := cli.Without(doc.Stewards.People, have.Stewards...)
 	if missing := have.Threshold - len(have.Stewards); missing > 0 {
 		env.Term.Info("%s: pim-ssh policy sign %s", cli.SomeOf(missing, stewards), path)

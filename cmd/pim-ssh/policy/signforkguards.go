@@ -12,13 +12,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// joined is what the person who signs knows of the deployment. The zero value is for somebody who has not joined it.
+// joined is the signer's connection to the deployment. It is the zero value if they have not joined.
 type joined struct {
 	c      *cli.Connection
 	online bool // a broker answered
 }
 
-// update asks the brokers for newer revisions. It goes on without them: a revision may be what repairs them.
+// update fetches newer revisions from the brokers. A failure is only a warning, because the revision being signed may
+// be needed to repair the brokers.
 func update(ctx context.Context, c *cli.Connection) joined {
 	err := c.Update(ctx)
 	if err != nil {
@@ -28,7 +29,7 @@ func update(ctx context.Context, c *cli.Connection) joined {
 	return joined{c, broker.KindOf(err) != broker.Unavailable}
 }
 
-// knowsAnother reports whether the joined chain has another revision of this number.
+// knowsAnother reports whether the joined deployment has a different revision with the same number as r.
 func (j joined) knowsAnother(r revision) bool {
 	return j.c.Chain().Place(r.ref()) == policy.Foreign
 }
@@ -47,8 +48,9 @@ func (j joined) checkFollows(r revision, file string) error {
 	return nil
 }
 
-// checkNumberIsFree refuses a revision whose number the brokers have given to another: a host that is shown
-// both stops granting. It only warns of another that was never published, or is only announced.
+// checkNumberIsFree refuses a revision if the brokers already have a different one with the same number, because a host
+// that sees both stops granting access. It only warns if the other revision was never published, or is not in effect
+// yet.
 func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 	if j.c == nil {
 		return nil
@@ -64,6 +66,7 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 			return err
 		}
 	}
+
 	switch a := j.c.Announced(); {
 	case j.knowsAnother(r):
 		j.c.Term.Warn("you joined with a different revision %d; if any broker or host ever received that one, "+
@@ -75,7 +78,8 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 	return checkTiming(j.c, r)
 }
 
-// warnOfChanges names the changes that may be mistakes: what comes back from an old copy, and keys that leave.
+// warnOfChanges warns about changes that may be mistakes, such as keys that are removed or that come back from an old
+// copy of the policy.
 func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 	warnOfReturningKeys(env, r.before, r.doc)
 	warnOfReusedNames(env, r.before, r.doc)
@@ -88,8 +92,8 @@ func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 	}
 }
 
-// warnOfSecondSignature warns, and reports, if this account has signed another revision of the same number. A
-// revision that waits for stewards.delay forks nothing, so it does not count.
+// warnOfSecondSignature warns and returns true if this account has already signed a different revision with the same
+// number. Revisions that wait for stewards.delay are ignored, because they cannot fork the policy.
 func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
 	if j.c == nil || r.waits() {
 		return false, nil
@@ -106,7 +110,7 @@ func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
 	return second, err
 }
 
-// addSignature signs a revision, and notes that this account did.
+// addSignature signs a revision, and remembers that locally for warnOfSecondSignature.
 func (j joined) addSignature(ctx context.Context, r *revision, signer ssh.Signer) error {
 	signed, err := client.SignPayload(ctx, statement.KindPolicy, r.proof.Payload, signer)
 	if err != nil {

@@ -12,39 +12,43 @@ import (
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// firstCheckedVersion is the oldest policy version for which policy sign asks who can read it.
+// firstCheckedVersion is the oldest policy version for which policy sign checks that hosts and brokers support it.
 const firstCheckedVersion = 5
 
 // firstRelease names the first release that reads each checked version. Messages name the release, because users know
 // only one policy version: the "version: 1" in policy.yaml.
 var firstRelease = map[int]string{5: "0.3.0", 6: "0.4.0", 7: "0.5.0"}
 
-// maxNamed is how many hosts or brokers one line names.
+// maxNamed is the maximum number of names to print on one line.
 const maxNamed = 20
 
 // obstacle is a reason why a policy version cannot be used yet.
 type obstacle struct{ what, next string }
 
-// checkReadable refuses a revision that raises the policy's version while a host or a broker cannot read the new one:
-// such a host opens no new grant, and no later revision can lower the version again. A revision that keeps the version
-// makes nothing worse, and must not wait for a dead host: it may renew the policy, or remove a stolen key.
+// checkReadable refuses a revision that raises the policy's version if a host or broker cannot read the new version.
+// Such a host would start no new grants, and no later revision can lower the version again. A revision that keeps the
+// version only causes warnings: it makes nothing worse, and a dead host must not delay a renewal or the removal of a
+// stolen key.
 func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, allowed bool) error {
 	version := r.doc.V
-	if version < firstCheckedVersion || r.doc.Revision == 1 { // a new deployment has nobody to ask
+	if version < firstCheckedVersion || r.doc.Revision == 1 { // a new deployment has no hosts or brokers yet
 		return nil
 	}
+
 	release := firstRelease[version]
 	raises := version > r.before.Current().V
 	obstacles, err := j.obstacles(ctx, version)
 	if err != nil && raises {
 		obstacles = []obstacle{{"cannot check which hosts and brokers can read it: " + err.Error(),
 			"sign as a steward who has joined the deployment, while the brokers are reachable"}}
-		allowed = allowed || len(r.proof.Signatures) > 0 // whoever signed first has asked, or has decided
+		allowed = allowed || len(r.proof.Signatures) > 0 // the first signer has already passed or overridden this check
 	}
+
 	for _, o := range obstacles {
 		env.Term.Warn("this policy requires pim-ssh %s: %s", release, o.what)
 		env.Term.Info("  next: %s", o.next)
 	}
+
 	switch {
 	case !raises:
 	case len(obstacles) > 0 && !allowed:
@@ -75,7 +79,7 @@ func (j joined) upgradeSSO(ctx context.Context, env *cli.Env, chain policy.Chain
 		"run: pim-ssh policy renew --upgrade")
 }
 
-// obstacles asks the brokers what keeps a policy version from being read everywhere.
+// obstacles queries the brokers for reasons why some hosts or brokers cannot read a policy version.
 func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) {
 	switch {
 	case j.c == nil:
@@ -85,6 +89,7 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 	case !j.c.Oversees():
 		return nil, fmt.Errorf("%s is not a steward, operator or auditor", j.c.Person())
 	}
+
 	seen, err := hosts.Seen(ctx, j.c)
 	if err != nil {
 		return nil, err
@@ -102,8 +107,8 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 	return append(brokerObstacles(cluster, policy.RulesFor(version)), hostObstacles(seen, version)...), nil
 }
 
-// brokerObstacles need no word from a broker that does not answer: once rules are in force, a broker that does not know
-// them takes no part.
+// brokerObstacles returns the reasons why the cluster cannot use a rules version. It ignores unreachable brokers,
+// because once the rules are in force, a broker that does not support them cannot take part.
 func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
 	var old []string
 	for _, b := range cluster.Brokers {
@@ -111,6 +116,7 @@ func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
 			old = append(old, fmt.Sprintf("%s (%s)", b.Name, b.Version))
 		}
 	}
+
 	var found []obstacle
 	if len(old) > 0 {
 		found = append(found, obstacle{cli.Count(len(old), "broker") + " cannot read it: " + someOf(old),
@@ -133,6 +139,7 @@ func hostObstacles(seen []hosts.Host, version int) []obstacle {
 			old = append(old, fmt.Sprintf("%s (%s)", host.Name, host.Version))
 		}
 	}
+
 	var found []obstacle
 	if len(old) > 0 {
 		found = append(found, obstacle{cli.Count(len(old), "host") + " cannot read it: " + someOf(old),

@@ -41,13 +41,13 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// source is a policy.yaml as it is written, and what it says.
+// source is the text of a policy.yaml together with its parsed content.
 type source struct {
 	path string
 	text []byte
 	policyfile.File
 
-	isExported bool // it is not a file, and path is only a name for messages
+	isExported bool // exported from the policy in force; path is then only a name for messages
 }
 
 func readSource(path string) (source, error) {
@@ -74,7 +74,8 @@ func exported(chain policy.Chain) (source, error) {
 	return s, err
 }
 
-// replace writes the file, unless it has changed since it was read. An editor does not take the lock.
+// replace overwrites the file, unless it has changed since it was read. The check is needed because text editors do not
+// take our lock.
 func (s source) replace(text []byte) error {
 	now, err := bounded.ReadFile(s.path)
 	if err != nil {
@@ -92,6 +93,7 @@ func (s source) with(change Change) (source, error) {
 	if err := change(editor, &s.Document); err != nil {
 		return source{}, err
 	}
+
 	text, err := editor.Text()
 	if err != nil {
 		return source{}, cli.Invalid("make this change in an editor", "%v", err)
@@ -99,6 +101,7 @@ func (s source) with(change Change) (source, error) {
 	if bytes.Contains(s.text, []byte("\r")) {
 		text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))
 	}
+
 	changed, err := parseSource(s.path, text)
 	if mistakes := policyfile.Errors(nil); errors.As(err, &mistakes) {
 		return source{}, cli.Invalid("correct the command, or make this change in an editor: pim-ssh policy edit",
@@ -107,8 +110,8 @@ func (s source) with(change Change) (source, error) {
 	return changed, err
 }
 
-// caughtUp returns a source that is an older revision with the changes that were published since. It reports false for
-// a source with changes of its own, and for one that cannot be edited.
+// caughtUp updates a source that matches an older revision with the changes published since. It returns false if the
+// source has unpublished changes, or cannot be edited.
 func (s source) caughtUp(chain policy.Chain) (source, bool) {
 	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 {
 		return s, false
@@ -136,14 +139,14 @@ func (s source) canCatchUp(chain policy.Chain) bool {
 	return ok
 }
 
-// changesTo returns what signing the source after the chain would change compared with a revision. The expiry date and
-// the pins are left out, because no file has them.
+// changesTo returns the differences between doc and the revision that the source would produce after chain. It ignores
+// the expiry date and the pins, which policy.yaml does not contain.
 func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
 	next := s.Next(chain, doc.Expires)
 	return policyfile.Difference(&doc, &next)
 }
 
-// isInForce reports whether the source says the same as the newest revision.
+// isInForce reports whether the source is equivalent to the newest revision.
 func (s source) isInForce(chain policy.Chain) bool {
 	return len(s.changesTo(chain, *chain.Current())) == 0
 }

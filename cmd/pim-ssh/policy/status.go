@@ -21,7 +21,7 @@ import (
 type statusJSON struct {
 	File    string              `json:"file"`
 	State   string              `json:"state"`            // in-force, expired, waiting, announced, outdated or changed
-	Matches uint64              `json:"matches,omitzero"` // the revision that says the same as the file
+	Matches uint64              `json:"matches,omitzero"` // the revision that is equivalent to the file
 	Policy  statement.PolicyRef `json:"policy"`           // the newest revision
 	Expires statement.Time      `json:"expires"`
 	Changes []string            `json:"changes"`
@@ -46,6 +46,7 @@ func statusCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			s := source{path: path, File: file}
 			var p published
 			if cmd.Flags().Changed("deployment") {
@@ -71,6 +72,7 @@ func readAsMember(ctx context.Context, env *cli.Env) (published, error) {
 	if err != nil {
 		return published{}, err
 	}
+
 	p, err := readPublished(ctx, env, c.Chain())
 	if err == nil && c.Oversees() {
 		if waiting, err := c.Proposal(ctx); err != nil && !errors.Is(err, client.ErrNoProposals) {
@@ -86,6 +88,7 @@ func printStatus(env *cli.Env, s source, p published) error {
 	current := p.chain.Current()
 	state, matches, refusal := p.compare(env, s)
 	changes := append([]string{}, s.changesTo(p.chain, *current)...)
+
 	if env.JSON() {
 		if err := env.Term.JSON(statusJSON{s.path, state, matches, p.chain.Ref(), current.Expires, changes}); err != nil {
 			return err
@@ -96,6 +99,7 @@ func printStatus(env *cli.Env, s source, p published) error {
 		env.Term.Result("%s is the policy in force: revision %d, expires %s", s.path, matches, env.Instant(current.Expires))
 		return nil
 	}
+
 	next := s.Next(p.chain, current.Expires)
 	for _, line := range slices.Concat(changes, policyfile.NewlyGrantOnly(current, &next), policyfile.NewlyRefused(p.chain, &next)) {
 		env.Term.Result("%s", line)
@@ -109,7 +113,7 @@ func printStatus(env *cli.Env, s source, p published) error {
 	return refusal
 }
 
-// compare returns the state of a file, and the revision that says the same, if there is one. Unless the file is in force,
+// compare returns the state of a file, and the number of the equivalent revision, if any. Unless the file is in force,
 // it also returns an error that says why not.
 func (p published) compare(env *cli.Env, s source) (state string, matches uint64, err error) {
 	current := p.chain.Current()
@@ -118,6 +122,7 @@ func (p published) compare(env *cli.Env, s source) (state string, matches uint64
 		return broker.Refusef(broker.Conflict, hint, "%s is not the policy in force (revision %d): %s", s.path,
 			current.Revision, fmt.Sprintf(format, args...))
 	}
+
 	switch {
 	case says(current) && current.Expires <= env.Clock():
 		return "expired", current.Revision, broker.Refusef(broker.Conflict, "pim-ssh policy renew",
@@ -131,6 +136,7 @@ func (p published) compare(env *cli.Env, s source) (state string, matches uint64
 		return "waiting", p.waiting.Revision, refuse("ask another steward to run: pim-ssh policy approve",
 			"it is revision %d, which is waiting for signatures", p.waiting.Revision)
 	}
+
 	path := cli.ShellWord(s.path)
 	replace := "pim-ssh policy show --replace --out " + path
 	if base, distance := nearestRevision(p.chain, s.Next(p.chain, 0)); distance == 0 {

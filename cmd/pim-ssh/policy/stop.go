@@ -37,13 +37,14 @@ func stopCommand(env *cli.Env) *cobra.Command {
 // stoppedJSON is what policy stop prints with -o json.
 type stoppedJSON struct {
 	Stopped string              `json:"stopped"` // the hash of the revision that was waiting
-	Policy  statement.PolicyRef `json:"policy"`  // the revision that took its number
+	Policy  statement.PolicyRef `json:"policy"`  // the revision that replaced it
 }
 
 func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) error {
 	if err := checkSteward(c); err != nil {
 		return err
 	}
+
 	a := c.WaitingRevision()
 	stopped := c.Policy().Stops
 	switch {
@@ -60,6 +61,7 @@ func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) 
 		return cli.Missing("pim-ssh policy log; to reject a revision that still lacks signatures: "+declineIt,
 			"no revision is waiting for its delay; revision %d is in effect", c.Chain().Ref().Revision)
 	}
+
 	if c.JSON() {
 		return c.Term.JSON(stoppedJSON{c.Policy().Stops, c.Chain().Ref()})
 	}
@@ -69,7 +71,7 @@ func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) 
 	return nil
 }
 
-// publishStop shows the waiting revision, asks, and publishes the revision that stops it.
+// publishStop shows the waiting revision, asks for confirmation, and publishes the revision that stops it.
 func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, flags signFlags) error {
 	payload, err := policy.Draft(c.Chain().Stop(a.Proof.Hash()))
 	if err != nil {
@@ -79,10 +81,12 @@ func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 	if r.doc, err = policy.Parse(payload); err != nil {
 		return err
 	}
+
 	signer, err := findSigner(ctx, c.Env, flags, r)
 	if err != nil {
 		return err
 	}
+
 	card := revision{before: c.Chain(), doc: a.Next, proof: a.Proof}.change().With([]term.Field{
 		{Label: "signed by", Lines: cli.Strings(a.Stewards)},
 		term.NewField("applies", c.Time(a.From)),
@@ -90,6 +94,7 @@ func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 	if err := c.Agree(ctx, card, flags.Yes, "stop this revision?", ErrNotSigned); err != nil {
 		return err
 	}
+
 	if r.proof, err = client.SignPayload(ctx, statement.KindPolicy, payload, signer); err != nil {
 		return err
 	}

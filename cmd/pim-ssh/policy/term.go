@@ -10,8 +10,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// A revision says when it expires, but not when it was signed. So its term is counted from when the brokers received it.
-// That is unverified, which is why the steward is told the result, and why it is bounded like a term in policy.yaml.
+// A revision's term is how long it is valid. A revision contains its expiry date but not its signing date, so the term
+// is counted from when the brokers received it. That time is unverified, so the steward is shown the result, and it has
+// the same upper limit as a term in policy.yaml.
 
 const (
 	longestTerm = 366 * statement.Day
@@ -19,12 +20,12 @@ const (
 	clockSlack statement.Seconds = 3600
 )
 
-// wholeDays rounds a term up, to at most longestTerm.
+// wholeDays rounds a term up to whole days, and limits it to longestTerm.
 func wholeDays(term statement.Seconds) statement.Seconds {
 	return (min(term, longestTerm) - clockSlack + statement.Day - 1) / statement.Day * statement.Day
 }
 
-// currentTerm returns for how long the current revision was signed, if the brokers can tell.
+// currentTerm returns the current revision's validity period, if the brokers report when they received it.
 func currentTerm(ctx context.Context, c *cli.Connection) (term statement.Seconds, known bool) {
 	shown, err := cli.Read(ctx, c, (*api.Client).Proposals)
 	doc := c.Policy()
@@ -34,7 +35,8 @@ func currentTerm(ctx context.Context, c *cli.Connection) (term statement.Seconds
 	return wholeDays(max(doc.Expires.Sub(min(shown.Current.Received, c.Clock())), 0)), true
 }
 
-// keptTerm returns the term for a revision that is made from the current one, without a policy.yaml.
+// keptTerm returns the validity period for a new revision that does not set one. It keeps the current revision's period
+// if possible.
 func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	doc := c.Policy()
 	term, known := currentTerm(ctx, c)
@@ -42,8 +44,9 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 		c.Term.Info("the new revision will be valid for %s, as the brokers report revision %d was", days(term), doc.Revision)
 		return term
 	}
+
 	why := "the brokers cannot tell the term of revision %d"
-	if known { // a mistake such as 3m for three months, which must not cause a second outage
+	if known { // The term was probably a typo, such as 3m for three months. Keeping it would cause a second outage.
 		why = "revision %d was valid for at most an hour"
 	}
 	term = max(policyfile.Lifetime, wholeDays(doc.Expires.Sub(c.Clock())))
@@ -52,15 +55,16 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	return term
 }
 
-// warnOfChangedTerm warns if a revision expires before the current one, or if a file without "expires", such as one from
-// policy show, replaces another term with the default.
+// warnOfChangedTerm warns if a revision expires before the current one. It also warns if a file without "expires", such
+// as the output of policy show, would reset a custom term to the default.
 func (j joined) warnOfChangedTerm(ctx context.Context, env *cli.Env, r revision, term statement.Seconds) {
 	if r.doc.Revision == 1 {
 		return
 	}
 	before := r.before.Current()
 	if c := j.connection(); c != nil && term == policyfile.Lifetime && c.Chain().Ref() == r.before.Ref() {
-		// A file that was passed around for signatures reached the brokers some days late.
+		// Allow a week of slack, because a file that was passed around for signatures reaches the brokers some days
+		// late.
 		if was, known := currentTerm(ctx, c); known && was > 0 && (was > term || was < term-7*statement.Day) {
 			env.Term.Warn("warning: this changes the policy's term from %s to %s; to keep it, write in policy.yaml: "+
 				"expires: %[1]s", days(was), days(term))

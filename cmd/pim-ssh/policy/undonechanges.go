@@ -10,28 +10,32 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// nearestRevision returns the recent revision from which next differs least, and in how many changes. Of several, it
-// returns the newest. That is most likely the revision whose policy.yaml next was made from.
+// nearestRevision returns the recent revision that is most similar to next, and the number of differences. The newest
+// wins a tie. The policy.yaml behind next was most likely based on that revision.
 func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.Document, distance int) {
 	const searched = 50 // each comparison reads the whole policy
 	keepsLabels := maps.EqualFunc(next.LabelsByHost(), chain.Current().LabelsByHost(), maps.Equal)
 	keepsAddresses := maps.EqualFunc(next.HostAddresses, chain.Current().HostAddresses, slices.Equal)
-	next.Expires = 0 // no file has the expiry date, the version or the pins
+	next.Expires = 0 // policy.yaml has no expiry date, version or pins, so ignore them
 	next.V = 0
 	next.Pins = nil
+
 	nearest = chain.Current()
 	distance = math.MaxInt
 	for age := range min(chain.Ref().Revision, searched) {
 		doc, _ := chain.At(chain.Ref().Revision - age)
-		if usersOnlyIn(doc, &next)+usersOnlyIn(&next, doc) >= distance { // each is a change, and counting them is quick
+		// Each added or removed user is one change, which gives a cheap lower bound on the distance.
+		if usersOnlyIn(doc, &next)+usersOnlyIn(&next, doc) >= distance {
 			continue
 		}
-		if keepsLabels { // as a file without host_labels does, however old it is
+
+		if keepsLabels { // A file without host_labels inherits the current labels, so they say nothing about its age.
 			next.HostLabels = doc.HostLabels
 		}
 		if keepsAddresses {
 			next.HostAddresses = doc.HostAddresses
 		}
+
 		if changes := len(policyfile.Difference(doc, &next)); changes < distance {
 			nearest = doc
 			distance = changes
@@ -52,19 +56,20 @@ func usersOnlyIn(doc, other *policy.Document) (count int) {
 	return count
 }
 
-// warnOfUndoing names the changes that a revision takes back, if it looks like an outdated copy of policy.yaml.
+// warnOfUndoing lists the published changes that next would revert, if it seems to come from an outdated copy of
+// policy.yaml.
 func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	base, _ := nearestRevision(chain, *next)
 	current := *chain.Current()
-	current.Expires = 0 // every revision changes that
-	current.Pins = nil  // they stay in force
-	current.Stops = ""  // a stop changes nothing
+	current.Expires = 0 // every revision changes the expiry date
+	current.Pins = nil  // pins stay in force, so they cannot be reverted
+	current.Stops = ""  // stopping a revision does not change the policy
 	for _, change := range cli.Without(policyfile.Difference(base, &current), policyfile.Difference(base, next)...) {
 		env.Term.Warn("this overrides a change made after revision %d: %s", base.Revision, change)
 	}
 }
 
-// warnOfReturningKeys names the keys that any earlier revision removed, and that this one lists again.
+// warnOfReturningKeys warns about keys that an earlier revision removed and that next lists again.
 func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	for _, person := range slices.Sorted(maps.Keys(next.People)) {
 		for _, key := range next.People[person].Keys {
@@ -76,7 +81,7 @@ func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document
 	}
 }
 
-// warnOfReusedNames points out the new users who have the name of a former one, because brokers keep TOTP secrets by name.
+// warnOfReusedNames warns if a new user has a former user's name, because brokers store TOTP secrets by name.
 func warnOfReusedNames(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	if next.Revision == 1 || usersOnlyIn(next, chain.Current()) == 0 {
 		return

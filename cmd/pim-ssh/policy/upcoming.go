@@ -16,7 +16,7 @@ import (
 type Upcoming struct {
 	Revision uint64
 	Proposal *client.Proposal // nil if it has all its signatures
-	From     statement.Time   // when such a revision takes effect
+	From     statement.Time   // when a fully signed revision takes effect
 
 	Changes  []string
 	Warnings []string
@@ -40,9 +40,11 @@ func ReadUpcoming(ctx context.Context, c *cli.Connection) (all []Upcoming, _ err
 		}
 		all = append(all, u)
 	}
+
 	if a := c.Announced(); a != nil {
 		add(Upcoming{From: a.From, Facts: signerFields(a.Stewards, a.By)}, a.Next, a.Proof)
 	}
+
 	p, err := c.Proposal(ctx)
 	if p != nil {
 		add(Upcoming{Proposal: p, Facts: signerFields(p.Signed.Stewards, p.Signed.Custodians)}, p.Next, p.Proof)

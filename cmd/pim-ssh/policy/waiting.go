@@ -6,7 +6,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// This file has what stewards are told, and refused, when the policy has stewards.delay.
+// This file has the messages and checks that apply when the policy has stewards.delay.
 
 // waits reports whether the revision will wait for stewards.delay, unless more custodians sign it.
 func (r revision) waits() bool {
@@ -37,8 +37,8 @@ func (r revision) timing(asCustodian bool) []string {
 	return []string{"as soon as it is published"}
 }
 
-// checkTiming refuses a revision that would expire while it waits. It warns if the current policy would, and if the
-// revision replaces a waiting one.
+// checkTiming refuses a revision that would expire during its delay. It warns if the current policy would expire during
+// the delay, or if the revision replaces a waiting one.
 func checkTiming(c *cli.Connection, r revision) error {
 	before := r.before.Current()
 	from := c.Clock().Add(before.Stewards.Delay)
@@ -56,7 +56,7 @@ func checkTiming(c *cli.Connection, r revision) error {
 	return nil
 }
 
-// checkNoOtherWaits refuses a revision that would wait while another one does, because brokers hold only one.
+// checkNoOtherWaits refuses a delayed revision if another is already waiting, because brokers hold only one at a time.
 func checkNoOtherWaits(c *cli.Connection, r revision) error {
 	a := c.Announced()
 	switch {

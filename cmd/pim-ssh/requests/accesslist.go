@@ -48,6 +48,7 @@ func AccessListCommand(env *cli.Env) *cobra.Command {
 			return listAccess(cmd.Context(), c, accessFilter{c.UserNamed(user), statement.RoleName(role), statement.HostName(host)})
 		},
 	}
+
 	cmd.Flags().StringVar(&user, "user", "", "only the grants of this `USER`")
 	cmd.Flags().StringVar(&role, "role", "", "only the grants of this `ROLE`")
 	cmd.Flags().StringVar(&host, "host", "", "only the grants that cover this `HOST`")
@@ -58,8 +59,8 @@ func (f accessFilter) matches(user statement.Person, role statement.RoleName) bo
 	return (f.user == "" || f.user == user) && (f.role == "" || f.role == role)
 }
 
-// warnOfUnknown keeps a mistyped name from looking as if nobody had access. It is no error, because a user, role or
-// host that was just removed can still have sessions.
+// warnOfUnknown warns about unknown names in the filter, so that a typo does not look as if nobody had access. It is
+// not an error, because a user, role or host that was just removed can still have sessions.
 func (f accessFilter) warnOfUnknown(c *cli.Connection, isEnrolled bool) {
 	_, isUser := c.Policy().People[f.user]
 	_, isMachine := c.Policy().Machines[f.user]
@@ -74,7 +75,8 @@ func (f accessFilter) warnOfUnknown(c *cli.Connection, isEnrolled bool) {
 	}
 }
 
-// read returns the open grants and the unconfirmed ends that match.
+// read returns the matching grants that are open, and those that ended early but that some host has not confirmed as
+// ended.
 func (f accessFilter) read(ctx context.Context, c *cli.Connection) (open openGrants, ends []api.EarlyEnd, err error) {
 	var enrolled map[statement.HostName]client.Host
 	if f.host != "" {
@@ -84,12 +86,14 @@ func (f accessFilter) read(ctx context.Context, c *cli.Connection) (open openGra
 	}
 	host, isEnrolled := enrolled[f.host]
 	f.warnOfUnknown(c, isEnrolled)
+
 	open, err = readOpenGrants(ctx, c, func(g api.GrantView) bool {
 		return f.matches(g.Person, g.Role) && (f.host == "" || c.CouldHonour(g, f.host, host))
 	})
 	if err != nil {
 		return open, nil, err
 	}
+
 	ends, err = requestview.ListUnconfirmed(ctx, c)
 	return open, slices.DeleteFunc(ends, func(end api.EarlyEnd) bool {
 		isCutShort := len(end.Unconfirmed) < end.Hosts-end.Confirmed
@@ -107,11 +111,13 @@ func listAccess(ctx context.Context, c *cli.Connection, f accessFilter) error {
 	if !c.SeesEverything() {
 		c.Term.Warn("you can see only your own grants, and those of the roles that you approve")
 	}
+
 	if c.JSON() {
 		err = errors.Join(open.printJSON(c), printUnconfirmedJSON(ctx, c, reader.NewReports(c.Client), ends, nil))
 	} else {
 		open.printTable(c)
 	}
+
 	for _, warning := range requestview.UnconfirmedWarnings(c, ends, nil) {
 		c.Term.Warn("%s", warning)
 	}
@@ -142,6 +148,7 @@ func (open openGrants) printTable(c *cli.Connection) {
 		table.Rows = append(table.Rows, []term.Cell{{Text: cli.ShortID(u.Stem.Grant())}, {Text: string(r.Person)}, {Text: string(r.Role)},
 			{Text: cli.Scope(r.Hosts, r.Labels)}, {Text: "unverified"}, c.TimeCell(u.View.Until, u.View.Until.String()), {Text: r.Reason}})
 	}
+
 	if len(table.Rows) == 0 {
 		c.Term.Info("found no active or scheduled grants")
 		return

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// This file has what differs for a role that makes its holder an operator or an auditor.
+// This file handles admin roles, which make their holder an operator or an auditor.
 
 func draftAdminRequest(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope, flags requestFlags) (statement.Request, error) {
 	if !where.isEmpty() {
@@ -35,7 +35,8 @@ func printAdminGrant(c *cli.Connection, r client.Request) error {
 	return nil
 }
 
-// warnOfHiddenActivity is for a user who sees a grant only because they may revoke it. It would otherwise look unused.
+// warnOfHiddenActivity warns a user who may see a grant, because they can revoke it, but may not see its activity. The
+// grant would otherwise look unused.
 func warnOfHiddenActivity(c *cli.Connection, r client.Request) {
 	doc := c.Policy()
 	holder := fsm.Signer{Person: r.Person, SignIn: r.SignedIn}

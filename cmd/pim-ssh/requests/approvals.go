@@ -14,11 +14,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// CheckMayDecide reports why the person cannot decide a request now.
+// CheckMayDecide returns an error if the user cannot approve or deny a request now.
 func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	now := c.Clock()
 	state := r.State(now)
 	askOthers := "ask one of " + requestview.PeopleText(r.Needs) + " to run pim-ssh inbox"
+
 	switch s := c.SignedIn(); {
 	case s != nil && s.Machine:
 		return cli.Denied(askOthers, "%s is a workload identity, and only users can approve or deny requests", s.Person)
@@ -46,7 +47,7 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	return broker.CheckApprover(c.Policy(), r.Request, c.Person(), now)
 }
 
-// CheckMayDeny is CheckMayDecide for a denial, which anyone can sign who could revoke the grant.
+// CheckMayDeny is like CheckMayDecide, but also allows anyone who could revoke the resulting grant.
 func CheckMayDeny(c *cli.Connection, r client.Request) error {
 	mayRevoke := r.Person != c.Person() && broker.MayRevoke(c.Policy(), c.Person(), r.Role)
 	switch state := r.State(c.Clock()); {
@@ -60,7 +61,8 @@ func CheckMayDeny(c *cli.Connection, r client.Request) error {
 	return alreadyDecided(c, r, statement.Deny)
 }
 
-// alreadyDecided is the error for a decision that comes too late. After a denial it says how to end the grant.
+// alreadyDecided returns the error for a decision that comes too late. If the user tried to deny a granted request, the
+// hint says how to end the grant.
 func alreadyDecided(c *cli.Connection, r client.Request, verdict statement.Verdict) error {
 	if verdict == statement.Deny && requestview.IsOpen(r, c.Clock()) {
 		return broker.Refusef(broker.Conflict, endHint(c, r), "%s, which lasts until %s", decidedText(r, c.Clock()), c.Instant(r.Grant.Until))
@@ -82,7 +84,7 @@ func decidedText(r client.Request, now statement.Time) string {
 	}
 }
 
-// approversText names the people whose approvals count: " by bob, carol".
+// approversText lists the users whose approvals are valid, as in " by bob, carol".
 func approversText(r client.Request) string {
 	var names []string
 	for _, d := range r.Decisions {
@@ -96,7 +98,7 @@ func approversText(r client.Request) string {
 	return " by " + strings.Join(names, ", ")
 }
 
-// fallbackFrom returns when the person may begin to decide in place of the approvers; zero when never.
+// fallbackFrom returns when the user may start to decide a request as a fallback approver, or zero if never.
 func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 	doc := c.Policy()
 	for _, f := range doc.Roles[r.Role].Fallback {
@@ -107,7 +109,7 @@ func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 	return 0
 }
 
-// Approves reports whether the person may decide requests for a role, at once or as a stand-in.
+// Approves reports whether a user is an approver or a fallback approver of a role.
 func Approves(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
 	return doc.Decides(person, role, math.MaxInt32)
 }

@@ -40,16 +40,19 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 			return cancelByID(ctx, c, args[0], flags)
 		}),
 	}
+
 	flags.register(cmd, true)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt that is shown when you give no ID")
 	return cmd
 }
 
-// cancelByID works with a whole ID even if what the broker shows for it fails verification: a user must always be able
-// to give up access.
+// cancelByID cancels the user's request or grant. With a full ID, it works even if the broker's copy fails
+// verification, because a user must always be able to give up access.
 func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlags) error {
-	// A broker must not escape --wait by showing a grant as a pending request.
+	// With --wait, trust the g- prefix. Otherwise a broker could skip the hosts' confirmation by showing the grant as a
+	// pending request.
 	granted := flags.wait != nil && strings.HasPrefix(id, "g-")
+
 	r, err := c.Find(ctx, id)
 	if err == nil && !c.Owns(r) {
 		current := ReadRelated(ctx, c, r.Dossier.Stem()).Current(r, c.Clock())
@@ -59,6 +62,7 @@ func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlag
 	if err == nil {
 		return cancelOwn(ctx, c, r.Dossier.Stem(), granted || r.Grant != nil, flags)
 	}
+
 	if u, found := reader.FindUnverified(ctx, c.Client, id, err); found {
 		return cancelOwn(ctx, c, u.Stem, true, flags)
 	}
@@ -75,6 +79,7 @@ func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes
 	if err != nil {
 		return err
 	}
+
 	own := Related(open).firsts()
 	var r client.Request
 	switch {
@@ -89,6 +94,7 @@ func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes
 	default:
 		return cli.Usage("pim-ssh status, then pim-ssh cancel ID", "you have %d open requests and grants", len(own))
 	}
+
 	if Related(open).hasExtensionOf(r) {
 		c.Term.Warn("this also cancels the extension of %s", currentID(r))
 	}
@@ -98,19 +104,21 @@ func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes
 	return cancelOwn(ctx, c, r.Dossier.Stem(), r.Grant != nil, flags)
 }
 
-// cancelOwn withdraws a request or returns its grant. The request can be approved at any moment before the withdrawal
-// reaches the brokers, so a withdrawal that comes too late is followed by a return.
+// cancelOwn withdraws a request, or ends its grant. The request can be approved before the withdrawal reaches the
+// brokers, and in that case it ends the new grant.
 func cancelOwn(ctx context.Context, c *cli.Connection, stem broker.Stem, granted bool, flags endFlags) error {
 	if granted {
 		return end(ctx, c, statement.Return, string(stem.Grant()), flags)
 	}
+
 	notPending := end(ctx, c, statement.Withdraw, string(stem.Request()), flags)
 	if broker.KindOf(notPending) != broker.Conflict {
 		return notPending
 	}
 	if r, err := c.Find(ctx, string(stem.Request())); err == nil && r.Grant == nil && r.State(c.Clock()) != api.Pending {
-		return notPending // it was denied or withdrawn, so there is no grant to return
+		return notPending // it was denied or withdrawn, so there is no grant to end
 	}
+
 	err := end(ctx, c, statement.Return, string(stem.Grant()), flags)
 	if broker.KindOf(err) == broker.Missing {
 		return notPending
@@ -126,7 +134,8 @@ func currentID(r client.Request) string {
 	return cli.ShortID(r.ID())
 }
 
-// endHint is the command with which this user can end a request or its grant, or else the one that shows it.
+// endHint returns the command with which this user can end a request or its grant. If they cannot, it suggests pim-ssh
+// show.
 func endHint(c *cli.Connection, r client.Request) string {
 	switch how := HowToEnd(c, r); {
 	case how == statement.Revoke && r.Grant == nil:

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// takeID completes a command that takes one ID. The list serves completion, and is offered on a terminal if the ID is
-// missing. The hint is a command that prints IDs.
+// takeID sets up cmd to call run with one ID. list supplies the candidates for shell completion, and for an interactive
+// choice if the ID is omitted. hint is a command that lists IDs, for error messages.
 func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Context, *cli.Connection) ([]client.Request, error),
 	run func(ctx context.Context, c *cli.Connection, id string) error) {
 	cmd.ValidArgsFunction = cli.CompleteIDs(env, list)
@@ -25,6 +25,7 @@ func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Con
 		if len(args) == 0 && !env.MayAsk() {
 			return cli.Usage(hint, "%s takes exactly one ID", cmd.Name())
 		}
+
 		ctx := cmd.Context()
 		c, err := env.Connect(ctx)
 		if err != nil {
@@ -33,6 +34,7 @@ func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Con
 		if len(args) == 1 {
 			return run(ctx, c, args[0])
 		}
+
 		offered, err := list(ctx, c)
 		if err != nil {
 			return err
@@ -48,7 +50,8 @@ func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Con
 	}
 }
 
-// choose lets the user pick a request, even if there is only one: it may have arrived a moment ago.
+// choose lets the user pick a request. It asks even if there is only one, because that may be a new request that the
+// user has not seen.
 func choose(ctx context.Context, c *cli.Connection, verb string, offered []client.Request) (client.Request, error) {
 	const maxChoices = 20
 	slices.SortStableFunc(offered, func(a, b client.Request) int { return cmp.Compare(b.Created, a.Created) })
@@ -56,11 +59,13 @@ func choose(ctx context.Context, c *cli.Connection, verb string, offered []clien
 		c.Term.Warn("the newest %d of %d; for another, give its ID", maxChoices, len(offered))
 		offered = offered[:maxChoices]
 	}
+
 	var lines []string
 	for _, r := range offered {
 		lines = append(lines, fmt.Sprintf("%s  %s  %s  %s │ %s", currentID(r), r.Person, requestview.StatusOf(r, c.Clock()),
 			cli.RoleAndScope(r.Role, r.Hosts, r.Labels), r.Reason))
 	}
+
 	if len(offered) == 1 {
 		c.Term.Warn("%s", term.Brief(lines[0], c.Term.Columns()))
 		answer, err := c.Term.Ask(ctx, verb+" this one? [y/N]")

@@ -36,7 +36,8 @@ func EligibleRoles(_ context.Context, c *cli.Connection, _ string) []string {
 	})
 }
 
-// completeSubject completes ROLE[@SCOPE]: with the candidates before an @, and with the role's hosts and labels after it.
+// completeSubject returns a shell completion for ROLE[@SCOPE]. It offers the candidates before the @, and the role's
+// hosts and labels after it.
 func completeSubject(env *cli.Env, candidates ...cli.Candidates) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		role, scope, scoped := strings.Cut(typed, "@")
@@ -63,6 +64,7 @@ func completeScope(ctx context.Context, c *cli.Connection, name statement.RoleNa
 	if !known || (before != "" && err != nil) {
 		return nil
 	}
+
 	names, labels := c.HostWords(ctx, api.HostFilter{Labels: chosen.Labels}.Within(role.Hosts), typed[len(before):])
 	for _, name := range names {
 		if len(chosen.Labels) == 0 && !slices.Contains(chosen.Names, statement.HostName(name)) {

@@ -36,12 +36,13 @@ func ConfirmCommand(env *cli.Env) *cobra.Command {
 			return confirmRequest(cmd.Context(), env, args[0], flags, yes)
 		},
 	}
+
 	flags.register(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 
-// hostRequest is what somebody typed on a host, as the host signed it.
+// hostRequest is a host's signed report of a command that a user typed there with pim-ssh sudo.
 type hostRequest struct{ statement.Report }
 
 func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags requestFlags, yes bool) error {
@@ -49,6 +50,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err != nil {
 		return cli.Usage("pim-ssh confirm k7m2-9qxt", "%v", err)
 	}
+
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -56,10 +58,12 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return err
 	}
+
 	asked, hosts, err := readHostRequest(ctx, c, code)
 	if err != nil {
 		return err
 	}
+
 	role := asked.Asked.Role
 	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
 		return err
@@ -67,6 +71,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err := CheckEligible(c, role); err != nil {
 		return err
 	}
+
 	if flags, err = asked.defaults(flags); err != nil {
 		return err
 	}
@@ -78,6 +83,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err != nil {
 		return err
 	}
+
 	if body.Reason, err = confirmTyped(ctx, c, asked, body, yes); err != nil {
 		return err
 	}
@@ -87,13 +93,14 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err := checkLimits(c, body, hosts); err != nil {
 		return err
 	}
+
 	// This format is signed into the request, and a pending request is resumed only if its reason is identical.
 	body.Reason = fmt.Sprintf("%s [%s]", body.Reason, asked.commandLine())
 	return submitOrResume(ctx, c, body, flags)
 }
 
-// readHostRequest finds the request that a code stands for. Only the host's signature counts: a broker can only
-// hide the request, or show one that is over.
+// readHostRequest fetches and verifies the request behind a confirmation code. The host signs it, so a broker can only
+// hide the request or replay an old one.
 func readHostRequest(ctx context.Context, c *cli.Connection,
 	code statement.AskCode) (hostRequest, map[statement.HostName]client.Host, error) {
 	brokers, err := c.API(ctx)
@@ -108,6 +115,7 @@ func readHostRequest(ctx context.Context, c *cli.Connection,
 	if err != nil {
 		return hostRequest{}, nil, err
 	}
+
 	hosts, err := c.HostsNamed(ctx, summary.Body[statement.Report](proof).Host)
 	if err != nil {
 		return hostRequest{}, nil, err
@@ -116,7 +124,8 @@ func readHostRequest(ctx context.Context, c *cli.Connection,
 	return asked, hosts, err
 }
 
-// VerifyHostRequest checks that an enrolled host signed, lately, what the person's account typed under a code.
+// VerifyHostRequest checks that a report has this code, names the user's own account, and was signed recently by an
+// enrolled host.
 func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.AskCode,
 	hosts map[statement.HostName]client.Host) (hostRequest, error) {
 	const hint = "do not confirm it; tell an operator"
@@ -129,6 +138,7 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 		report.Deployment != c.Chain().Deployment() {
 		return hostRequest{}, cli.Denied(hint, "the broker's answer does not belong to code %s", code.Display())
 	}
+
 	_, unsigned := hosts[report.Host].Report(&proof, statement.CommandRequested)
 	now := c.Clock()
 	switch own := c.OwnAccount(); {
@@ -146,12 +156,14 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	return hostRequest{report}, nil
 }
 
-// isOwnAccount compares as brokers do: a directory's claim may differ in case from the account on a host.
+// isOwnAccount reports whether named is the user's own account. Like the brokers, it ignores case for SSO users, whose
+// account claim may be capitalised differently from the account on a host.
 func isOwnAccount(person statement.Person, own, named statement.Account) bool {
 	return own == named || (person.FromDirectory() && own.Folded() == named.Folded())
 }
 
-// defaults takes from the host what was not typed here. The window can only be made shorter here.
+// defaults fills in a missing --for and --why from the host's request. It refuses a duration that is longer than the
+// one requested on the host.
 func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 	most := r.Asked.Duration
 	flags.duration = cmp.Or(flags.duration, cli.Duration(most))
@@ -168,10 +180,10 @@ func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 	return flags, nil
 }
 
-// commandLine is the command as approvers read it.
+// commandLine formats the command for approvers.
 func (r hostRequest) commandLine() string { return fmt.Sprintf("sudo -u %s %s", r.Asked.As, r.Command) }
 
-// confirmTyped shows what was typed on the host and asks whether this person typed it. It returns the reason for the
+// confirmTyped shows what was typed on the host, and asks whether this user typed it. It returns the reason for the
 // request.
 func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, body statement.Request, yes bool) (reason string, err error) {
 	card := requestview.DraftCard(ctx, c, body).With([]term.Field{
@@ -182,11 +194,13 @@ func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, body st
 			"if someone sent you this code, it is an attack"}},
 	})
 	card.Title = fmt.Sprintf("typed on %s by the account %s at %s", r.Host, r.Account, c.Time(r.At))
+
 	question := fmt.Sprintf("did you type this on %s yourself, and do you want to request %s?", r.Host, body.Role)
 	ifNot := fmt.Sprintf("if it was not you, tell your security team: someone is logged in as %s on %s", r.Account, r.Host)
 	if err := c.Agree(ctx, card, yes, question, cli.Invalid(ifNot, "nothing was requested")); err != nil {
 		return "", err
 	}
+
 	reason = body.Reason
 	if reason == "" && (!yes || c.MayAsk()) {
 		reason, err = c.Term.Ask(ctx, "reason (shown to approvers)")

@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// readAskCode reads a code as people type it: capitals, dashes and blanks anywhere, o for 0, and i or l for 1.
+// readAskCode parses a confirmation code leniently. It ignores case, dashes and spaces, and reads o as 0, and i or l as
+// 1.
 func readAskCode(typed string) (statement.AskCode, error) {
 	lookalikes := strings.NewReplacer("-", "", " ", "", "o", "0", "i", "1", "l", "1")
 	code, err := statement.ParseAskCode(lookalikes.Replace(strings.ToLower(typed)))

@@ -14,8 +14,8 @@ import (
 
 // Listed is a list of requests or grants for a web page.
 type Listed struct {
-	Summaries []requestview.Summary // the oldest first, so that a new one moves no other
-	Skipped   int                   // the brokers listed them, but they failed verification
+	Summaries []requestview.Summary // oldest first, so that a new item does not move the others
+	Skipped   int                   // number of items that failed verification
 }
 
 func (l Listed) sorted() Listed {
@@ -55,11 +55,11 @@ func OpenGrants(ctx context.Context, c *cli.Connection) (Listed, error) {
 	return l.sorted(), err
 }
 
-// openGrants is some active and scheduled grants, the newest first.
+// openGrants is a list of active and scheduled grants, newest first.
 type openGrants struct {
 	verified   []client.Request
 	unverified []reader.UnverifiedGrant
-	skipped    int // the brokers listed them, but they failed verification
+	skipped    int // number of grants that failed verification
 }
 
 func readOpenGrants(ctx context.Context, c *cli.Connection, wanted func(api.GrantView) bool) (open openGrants, _ error) {

@@ -23,16 +23,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/totp"
 )
 
-// Choice is a decision as it was typed: the flags of approve and deny.
+// Choice holds the user's input for a decision, from the flags of approve and deny.
 type Choice struct {
 	Verdict statement.Verdict
 	Reason  string
 	yes     bool
 
-	Code     string // with approve, as the others below
+	Code     string // a TOTP or recovery code; this and the following fields apply only to approve
 	Duration string
 	Hosts    []string
-	valid    string // how long the approval waits for those of others
+	valid    string // how long the approval stays valid while others are missing
 }
 
 // decisionJSON is what approve and deny print with -o json.
@@ -53,6 +53,7 @@ func ApproveCommand(env *cli.Env) *cobra.Command {
 
   # Approve less than was requested
   pim-ssh approve r-7k2mq --for 30m --host db1`
+
 	cmd.Flags().StringVar(&flags.Duration, "for", "", "limit the grant to this `DURATION`")
 	cmd.Flags().StringSliceVar(&flags.Hosts, "host", nil,
 		"approve only these `HOSTS` from the request (comma-separated)")
@@ -84,7 +85,7 @@ func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Comm
 	}
 	takeID(env, cmd, "pim-ssh inbox", inboxRequests, func(ctx context.Context, c *cli.Connection, id string) error {
 		if cmd.Flags().NArg() == 0 {
-			flags.yes = false // a line of a list is not enough to sign by
+			flags.yes = false // a line in a list shows too little to sign without confirmation
 		}
 		return decide(ctx, c, id, *flags)
 	})
@@ -99,20 +100,23 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 		malformed.Hint = "pim-ssh inbox"
 		return malformed
 	}
+
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return err
 	}
 	if err := checkInboxSession(c); err != nil {
 		c.Term.Warn("%s", err)
 	}
+
 	r, err := c.Find(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
-		// brokers name pim-ssh status, which lists one's own
+		// Replace the brokers' hint, pim-ssh status, which lists only the user's own requests.
 		return cli.Missing(groupsHint(c, "pim-ssh inbox", allApprovers(c.Policy())), "%v", err)
 	}
 	if err != nil {
 		return err
 	}
+
 	return Decide(ctx, c, r, flags, func(ctx context.Context, card term.Card, question string) error {
 		if flags.yes && c.Term.Short() {
 			s := requestview.Summarise(c, r)
@@ -123,7 +127,7 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 	})
 }
 
-// Decide checks a choice, gets the person's consent, signs it, files it, and prints what came of it.
+// Decide validates a choice, asks for the user's consent, signs and submits the decision, and prints the result.
 func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choice, consent cli.Consent) error {
 	check := CheckMayDecide
 	if flags.Verdict == statement.Deny {
@@ -133,12 +137,14 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	if err := check(c, r); err != nil {
 		return err
 	}
+
 	lacksReason := flags.Verdict == statement.Approve && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.Reason) == ""
 	noReason := cli.Usage(fmt.Sprintf("pim-ssh approve %s --why \"…\"", cli.ShortID(r.ID())),
 		"%s requires approvers to give a reason", r.Role)
 	if lacksReason && !c.MayAsk() {
 		return noReason
 	}
+
 	decision, err := newDecision(ctx, c, r, flags)
 	if err != nil {
 		return err
@@ -146,6 +152,7 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	if err := signInToDecide(ctx, c, r, decision, flags.yes); err != nil {
 		return err
 	}
+
 	card := requestview.Card(ctx, c, r)
 	if !flags.yes {
 		card = card.With(earlier.Short(earlierOf(ctx, c, r)))
@@ -156,6 +163,7 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	if err := consent(ctx, card, decisionQuestion(r, decision)); err != nil {
 		return err
 	}
+
 	if lacksReason {
 		decision.Reason, err = c.Term.Ask(ctx, "reason for your approval")
 		if decision.Reason == "" {
@@ -174,6 +182,7 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 		}
 		decision.NotAfter = c.Clock().Add(valid)
 	}
+
 	answer, err := c.Decide(ctx, r, decision)
 	if err != nil {
 		return explainFailedDecision(ctx, c, r, flags.Verdict, err)
@@ -181,7 +190,8 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	return printDecision(ctx, c, r, flags.Verdict, answer)
 }
 
-// newDecision makes the decision that was typed, on the request that was verified.
+// newDecision builds an unsigned decision from the user's choice. It refuses more time or other hosts than were
+// requested.
 func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	flags Choice) (statement.Decision, error) {
 	decision := statement.Decision{Verdict: flags.Verdict, Reason: flags.Reason}
@@ -195,6 +205,7 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 			return decision, cli.Usage("--for "+asked, "the request is for %s; you can approve that duration or a shorter one", asked)
 		}
 	}
+
 	if len(flags.Hosts) == 0 {
 		return decision, nil
 	}
@@ -202,12 +213,14 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	return decision, err
 }
 
-// narrowHosts is chooseHosts for a request or grant that either lists its hosts, or covers those that match a filter.
+// narrowHosts checks that the named hosts belong to a request or grant, and returns them. Its hosts are those in listed
+// or, if that is empty, those that match covered.
 func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.HostName, covered api.HostFilter,
 	named []string) ([]statement.HostName, error) {
 	if len(listed) > 0 {
 		return chooseHosts(listed, named)
 	}
+
 	var wanted policy.Selector
 	for _, name := range named {
 		wanted.Names = append(wanted.Names, statement.HostName(name))
@@ -216,15 +229,16 @@ func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.Host
 	if err != nil {
 		return nil, err
 	}
+
 	if len(found.Hosts) < len(named) {
 		covered.Limit = cli.FewHosts
-		others, _ := c.FindHosts(ctx, covered) // they only improve the hint
+		others, _ := c.FindHosts(ctx, covered) // used only for the error's hint
 		maps.Copy(found.Hosts, others.Hosts)
 	}
 	return chooseHosts(slices.Sorted(maps.Keys(found.Hosts)), named)
 }
 
-// chooseHosts returns the requested hosts that are named. All that are named must be among them.
+// chooseHosts returns the named hosts. It fails if one of them is not in requested.
 func chooseHosts(requested []statement.HostName, named []string) ([]statement.HostName, error) {
 	left := map[statement.HostName]bool{}
 	for _, name := range named {
@@ -237,6 +251,7 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 		}
 		delete(left, host)
 	}
+
 	for name := range left {
 		if len(requested) == 0 {
 			return nil, cli.Usage("leave out --host", "host %s is not part of the request: no host has the "+
@@ -247,18 +262,20 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 	return chosen, nil
 }
 
-// maxAskedAbout is how many hosts a question names. It counts more.
+// maxAskedAbout is the maximum number of host names in the confirmation prompt. For more hosts, it shows a count.
 const maxAskedAbout = 3
 
 func decisionQuestion(r client.Request, decision statement.Decision) string {
 	if decision.Verdict == statement.Deny {
 		return fmt.Sprintf("deny %s to %s?", r.Role, r.Person)
 	}
+
 	duration := cmp.Or(decision.Duration, r.Duration)
 	hosts := r.Hosts
 	if decision.Hosts != nil {
 		hosts = decision.Hosts
 	}
+
 	where := cli.List(hosts)
 	if len(hosts) > maxAskedAbout {
 		where = fmt.Sprintf("%d hosts", len(hosts))
@@ -284,7 +301,7 @@ func explainFailedDecision(ctx context.Context, c *cli.Connection, r client.Requ
 	return refusal
 }
 
-// printDecision says what came of the decision, and which approvals are missing.
+// printDecision prints the result of a decision, and which approvals are still missing.
 func printDecision(ctx context.Context, c *cli.Connection, r client.Request, verdict statement.Verdict,
 	answer api.Answer) error {
 	if verdict == statement.Approve && answer.Grant == nil {
@@ -292,6 +309,7 @@ func printDecision(ctx context.Context, c *cli.Connection, r client.Request, ver
 			r = again
 		}
 	}
+
 	if c.JSON() {
 		out := decisionJSON{Request: r.ID(), Verdict: verdict, Index: answer.Index, Grant: answer.Grant}
 		if answer.Grant == nil && verdict == statement.Approve {
@@ -299,6 +317,7 @@ func printDecision(ctx context.Context, c *cli.Connection, r client.Request, ver
 		}
 		return c.Term.JSON(out)
 	}
+
 	c.Term.Value(r.ID())
 	switch {
 	case verdict == statement.Deny:

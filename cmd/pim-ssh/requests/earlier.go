@@ -10,8 +10,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// earlierOf returns what the person of a pending request did under its role before. Like brokers, it answers Missing
-// for the person's own request, and for one that no longer waits.
+// earlierOf returns the requester's earlier use of the role, for an approver to review. Like the brokers, it returns a
+// Missing error for the user's own request, and for a request that is no longer pending.
 func earlierOf(ctx context.Context, c *cli.Connection, r client.Request) (reader.Earlier, error) {
 	if c.Owns(r) || r.State(c.Clock()) != api.Pending {
 		return reader.Earlier{}, broker.Refusef(broker.Missing, "", "you cannot approve or deny %s", r.ID())

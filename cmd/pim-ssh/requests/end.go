@@ -25,14 +25,14 @@ type endJSON struct {
 	How     statement.How    `json:"how"`
 	Index   uint64           `json:"index,omitzero"` // zero if --wait found the grant already ended
 
-	// the hosts that reported within a moment that it has ended there
+	// EndedOn lists the hosts that confirmed the end while the command waited.
 	EndedOn    []broker.EndedOn     `json:"ended_on,omitempty"`
 	Unanswered []statement.HostName `json:"unanswered,omitempty"`
 	Revocation *revocationJSON      `json:"revocation,omitzero"`
 
-	OtherGrants []broker.GrantID `json:"other_grants,omitempty"` // that the user still has on those hosts after a revocation
+	OtherGrants []broker.GrantID `json:"other_grants,omitempty"` // after a revocation: the user's remaining grants on those hosts
 
-	wasEnded bool // before this command
+	wasEnded bool // the grant had ended before this command ran
 }
 
 func (out *endJSON) addHosts(end reader.End) {
@@ -40,10 +40,10 @@ func (out *endJSON) addHosts(end reader.End) {
 	for _, host := range end.Unconfirmed {
 		out.Unanswered = append(out.Unanswered, host.Host)
 	}
-	out.Unanswered = slices.Compact(out.Unanswered) // two machines may have had one name
+	out.Unanswered = slices.Compact(out.Unanswered) // two machines may have used the same host name
 }
 
-// end ends all that is open of a request and its extensions. Only a withdrawal is limited to the request itself.
+// end ends a request or grant together with its open extensions. A withdrawal affects only the request itself.
 func end(ctx context.Context, c *cli.Connection, how statement.How, id string, flags endFlags) error {
 	timeout, err := flags.timeout()
 	if err != nil {
@@ -53,6 +53,7 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	if err != nil {
 		return err
 	}
+
 	related, unread := readRelated(ctx, c, stem)
 	if unread != nil && timeout == 0 {
 		c.Term.Warn("%s", unread)
@@ -60,19 +61,23 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	if how == statement.Withdraw {
 		return withdraw(ctx, c, stem, related, flags.reason)
 	}
-	// A broker must not escape --wait by showing a grant as a pending request.
+
+	// With --wait, trust the g- prefix. Otherwise a broker could skip the hosts' confirmation by showing the grant as a
+	// pending request.
 	mustBeGrant := timeout > 0 && strings.HasPrefix(id, "g-")
 	if how == statement.Revoke && !mustBeGrant && related.last(c.Clock()) == nil {
 		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending {
 			return err
 		}
 	}
+
 	hadOrphans, notStopped := stopOrphans(ctx, c, how, related, flags.reason)
 	grants := grantsToEnd(stem, mustBeGrant, related, c.Clock())
 	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, hadOrphans || (timeout > 0 && !flags.mustSign))
 	if err != nil {
 		return cmp.Or(notStopped, explainFailedEnd(ctx, c, how, out.Grant.Stem(), err))
 	}
+
 	err = cmp.Or(notStopped, reportEnd(ctx, c, how, out, grants, timeout, flags))
 	if err == nil && unread != nil && timeout > 0 {
 		return unconfirmedError(how, out.Grant, timeout, requestview.Confirmation{Warning: unread.Error()})
@@ -80,8 +85,8 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	return err
 }
 
-// grantsToEnd returns the related grants that a host could still honour, each after the one that it extends. The typed
-// one is among them unless it is verified that it is not such a grant; nothing but its ID may then be known.
+// grantsToEnd returns the related grants that a host could still honour, each after the grant that it extends. It adds
+// the grant that the user typed, with only its ID set, if there are no others or if related does not account for it.
 func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now statement.Time) (grants []broker.Grant) {
 	for _, r := range related.unexpired(now) {
 		grants = append(grants, *r.Grant)
@@ -95,13 +100,14 @@ func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now state
 	return grants
 }
 
-// submitEnds ends grants, usually with one signature, because brokers end the extensions of a grant with it. It returns
-// the first end, or the grant that was refused.
+// submitEnds ends grants. One signature is usually enough, because brokers end a grant's extensions with it. It returns
+// the result for the first grant that it ended or, with an error, the ID of the grant that failed.
 func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []broker.Grant, mayBeEnded bool) (endJSON, error) {
 	open := cli.Keep(grants, func(g broker.Grant) bool { return g.Ended == nil })
 	if len(open) == 0 {
 		open = grants[:1]
 	}
+
 	var first endJSON
 	isEnded := map[broker.GrantID]bool{}
 	for i, g := range open {
@@ -109,14 +115,16 @@ func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, gran
 			isEnded[g.ID] = true
 			continue
 		}
+
 		body.Grant = string(g.ID)
 		index, earlier, err := submitEnd(ctx, c, body, mayBeEnded)
 		if broker.KindOf(err) == broker.Expired && c.Clock().Add(broker.MaxAhead) >= g.Until && i+1 < len(open) {
-			continue // its extension has begun in the meantime
+			continue // the grant has just expired, so end its extension instead
 		}
 		if err != nil {
 			return endJSON{Grant: g.ID}, err
 		}
+
 		isEnded[g.ID] = true
 		if first.Grant == "" {
 			first = endJSON{Grant: g.ID, How: cmp.Or(earlier, body.How), Index: index, wasEnded: earlier != ""}
@@ -125,7 +133,7 @@ func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, gran
 	return first, nil
 }
 
-// reportEnd waits for the hosts of the grants that have been ended, and says what remains.
+// reportEnd waits for hosts to confirm that the grants have ended, and warns about any access that remains.
 func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out endJSON, grants []broker.Grant, timeout time.Duration,
 	flags endFlags) error {
 	watcher := endWatcher{id: out.Grant}
@@ -136,12 +144,14 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 	if out.wasEnded && flags.reason != "" {
 		c.Term.Warn("the reason was not logged, because the grant had already ended")
 	}
+
 	var problem error
 	if how == statement.Return {
 		for _, g := range grants {
 			problem = errors.Join(problem, c.Grants.Remove(g.ID.Stem()))
 		}
 	}
+
 	n := watcher.awaitAll(ctx, c, grants, cmp.Or(timeout, hostsTimeout), flags.noWait)
 	out.Revocation = newRevocationJSON(n)
 	if n.End != nil && !flags.noWait {
@@ -150,6 +160,7 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 			watcher.printProgress(c, *n.End)
 		}
 	}
+
 	problem = errors.Join(problem, reportUnconfirmed(ctx, c, how, out.Grant, timeout, n))
 	if how == statement.Revoke && watcher.user != "" && ctx.Err() == nil {
 		out.OtherGrants = warnOfOtherGrants(ctx, c, watcher.user, watcher.hosts)
@@ -160,8 +171,9 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 	return problem
 }
 
-// submitEnd signs and submits an end, and returns its log index. With mayBeEnded, it signs nothing for a grant that was
-// already ended, and returns how that happened. That is the broker's claim, so the caller must verify the hosts' reports.
+// submitEnd signs and submits an End statement, and returns its audit log index. If mayBeEnded is set and the grant has
+// already ended, it returns how it ended instead. That is only the broker's claim, so the caller must verify the hosts'
+// reports.
 func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	mayBeEnded bool) (index uint64, earlier statement.How, err error) {
 	if mayBeEnded {
@@ -170,6 +182,7 @@ func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 			return 0, earlier, nil
 		}
 	}
+
 	answer, err := c.End(ctx, body)
 	if err == nil {
 		return answer.Index, "", nil
@@ -192,6 +205,7 @@ func howEnded(ctx context.Context, c *cli.Connection, id string) statement.How {
 	} else if u, found := reader.FindUnverified(ctx, c.Client, id, err); found {
 		ended = u.View.Dossier.Ended
 	}
+
 	switch {
 	case ended == nil:
 		return ""
@@ -209,7 +223,8 @@ func endedText(grant string, how statement.How, already bool) string {
 	return ended + " " + grant
 }
 
-// asCancelled uses the command's own word on a terminal. Scripts look for the released one.
+// asCancelled shows "cancelled" instead of "returned" on a terminal, to match the command's name. Piped output keeps
+// "returned", which existing scripts look for.
 func asCancelled(sentence string) term.Cell {
 	return term.Cell{Text: sentence, OnTerminal: strings.Replace(sentence, "returned", "cancelled", 1)}
 }
@@ -235,24 +250,27 @@ func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How
 	return nil
 }
 
-// explainFailedEnd gives the right next command when the ID is of the other kind: a withdrawal of a request that has
-// been granted, or a return or revocation of one that has not. It also replaces the advice to request an expired grant
+// explainFailedEnd improves the hint of an error. It suggests the right command if the user tried to withdraw a request
+// that was granted, or to end a grant that was never issued. It also replaces the advice to request an expired grant
 // again.
 func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How, stem broker.Stem, refusal error) error {
 	if refused, is := errors.AsType[*broker.Error](refusal); is && strings.HasPrefix(refused.Hint, "pim-ssh request ") {
 		return broker.Refusef(refused.Kind, "pim-ssh show "+cli.ShortID(stem.Grant()), "%w", refusal)
 	}
-	if how != statement.Withdraw && broker.KindOf(refusal) == broker.Conflict { // it was ended before
+
+	if how != statement.Withdraw && broker.KindOf(refusal) == broker.Conflict { // the grant had already ended
 		watcher := endWatcher{id: stem.Grant()}
 		if n := watcher.await(ctx, c, hostsTimeout, true); n.Warning != "" {
 			c.Term.Warn("%s", asCancelled(n.Warning))
 		}
 	}
+
 	mayBeGranted := how == statement.Withdraw && broker.KindOf(refusal) == broker.Conflict
 	mayBePending := how != statement.Withdraw && broker.KindOf(refusal) == broker.Missing
 	if !mayBeGranted && !mayBePending {
 		return refusal
 	}
+
 	r, err := c.Find(ctx, string(stem.Request()))
 	switch {
 	case err == nil && mayBeGranted && r.Grant != nil && requestview.IsOpen(r, c.Clock()):
@@ -267,12 +285,13 @@ func notAGrant(c *cli.Connection, r client.Request) error {
 	return cli.Missing(endHint(c, r), "%s is not a grant: the request is %s", r.ID(), r.State(c.Clock()))
 }
 
-// resolveID completes the first characters of an id. For a whole id it asks no broker, so that ending works also when
-// what a broker shows does not verify.
+// resolveID expands an ID prefix. It does not contact a broker for a full ID, so that a grant can be ended even if the
+// broker's copy fails verification.
 func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id string) (broker.Stem, error) {
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		return stem, nil
 	}
+
 	user := c.UserNamed(id)
 	_, isListed := c.Policy().People[user]
 	isUser := how == statement.Revoke && (isListed || user.FromDirectory())
@@ -288,7 +307,8 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	}
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
 		hint := listHint(how)
-		if how == statement.Revoke && !strings.Contains(id, "-") { // probably a name, which access list corrects
+		// Probably a misspelt user name, for which access list suggests a correction.
+		if how == statement.Revoke && !strings.Contains(id, "-") {
 			hint += " --user " + cli.ShellWord(id)
 		}
 		return "", cli.Missing(hint, "no such grant: %s", id)
@@ -302,8 +322,8 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	return r.Dossier.Stem(), nil
 }
 
-// End ends a request or a grant as withdraw, return and revoke do, after the person's consent. If a host does
-// not confirm the end within a moment, the error wraps ErrUnconfirmed.
+// End asks for the user's consent, and then ends a request or grant as withdraw, return and revoke do. If a host does
+// not confirm that within a few seconds, the error wraps ErrUnconfirmed.
 func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
 	consent cli.Consent) error {
 	if err := consent(ctx, requestview.Card(ctx, c, r), endQuestion(r, how == statement.Revoke)); err != nil {
@@ -330,7 +350,7 @@ func endQuestion(r client.Request, revokes bool) string {
 	return fmt.Sprintf("%s %s %s on %s?", whose, what, r.Role, cli.ShortScope(hosts, r.Labels))
 }
 
-// HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.
+// HowToEnd returns how the user can end a request or its grant now, or "" if they cannot.
 func HowToEnd(c *cli.Connection, r client.Request) statement.How {
 	switch {
 	case !requestview.IsOpen(r, c.Clock()):

@@ -55,7 +55,7 @@ type endFlags struct {
 	noWait bool
 	wait   *string // nil without --wait
 
-	mustSign bool // a grant that was already ended is refused, even with wait
+	mustSign bool // fail if the grant has already ended, even if wait is set
 }
 
 // timeout returns how long the hosts have to confirm the end, and 0 without --wait.
@@ -79,7 +79,7 @@ func (f *endFlags) register(cmd *cobra.Command, endsGrants bool) {
 	}
 }
 
-// endCommand completes a command that ends a request or a grant in one fixed way.
+// endCommand adds the flags, argument check and handler to the withdraw, return or revoke command.
 func endCommand(env *cli.Env, how statement.How, cmd *cobra.Command) *cobra.Command {
 	var flags endFlags
 	flags.register(cmd, how != statement.Withdraw)

@@ -28,8 +28,8 @@ func withdraw(ctx context.Context, c *cli.Connection, stem broker.Stem, related 
 	return problem
 }
 
-// stopIfPending is revoke for a request that has no grant yet. If the last approval reaches the brokers first, it
-// reports that the request was not pending, so that the caller revokes the grant.
+// stopIfPending handles revoke for a request that has no grant yet, by denying or withdrawing it. If the last approval
+// reaches the brokers first, it returns wasPending false, so that the caller revokes the grant.
 func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, flags endFlags) (wasPending bool, _ error) {
 	r, isPending := findIfPending(ctx, c, stem)
 	if !isPending {
@@ -38,11 +38,13 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 	if c.Owns(r) {
 		return true, cancelOwn(ctx, c, stem, false, flags)
 	}
+
 	answer, err := c.Decide(ctx, r, statement.Decision{Verdict: statement.Deny, Reason: flags.reason})
 	if err != nil {
 		_, isPending = findIfPending(ctx, c, stem)
 		return isPending, explainFailedDenial(c, r, err)
 	}
+
 	if !c.JSON() {
 		c.Term.Result("%s", r.ID())
 		c.Term.Info("denied %s's pending request for %s on %s", r.Person, r.Role, cli.ShortScope(r.Hosts, r.Labels))
@@ -50,6 +52,7 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 	if flags.wait != nil {
 		c.Term.Warn("the brokers show no grant, so no host was asked to confirm")
 	}
+
 	others := warnOfOtherGrants(ctx, c, r.Person, r.Hosts)
 	if c.JSON() {
 		return true, c.Term.JSON(endJSON{Request: r.ID(), How: statement.Revoke, Index: answer.Index, OtherGrants: others})
@@ -57,8 +60,8 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 	return true, nil
 }
 
-// stopOrphans ends the pending extensions of grants that are over. Before rules 9, brokers leave them pending when the
-// policy ends a grant.
+// stopOrphans ends the pending extensions of grants that are over. Before rules version 9, brokers leave them pending
+// when a policy change ends a grant.
 func stopOrphans(ctx context.Context, c *cli.Connection, how statement.How, related Related, reason string) (hadAny bool, err error) {
 	for _, r := range related.Open(c.Clock()).firsts() {
 		switch {
@@ -85,8 +88,8 @@ func findIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem) (r 
 	return r, err == nil && r.State(c.Clock()) == api.Pending
 }
 
-// explainFailedDenial gives the way out under rules before 8, which take a denial only from an approver who has not
-// decided yet.
+// explainFailedDenial suggests a workaround if a denial needs rules version 8. Earlier rules accept a denial only from
+// an approver who has not decided yet.
 func explainFailedDenial(c *cli.Connection, r client.Request, refusal error) error {
 	hasDecided := slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Person == c.Person() })
 	needsRules8 := CheckMayDeny(c, r) == nil && (hasDecided || CheckMayDecide(c, r) != nil)

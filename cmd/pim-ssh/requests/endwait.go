@@ -20,14 +20,14 @@ import (
 
 const (
 	hostsTimeout = 5 * time.Second        // how long the hosts of an ended grant may take to report, without --wait
-	hostsPause   = 100 * time.Millisecond // for each thousand hosts, or part of it: each answer lists them all
-	slowPause    = time.Second            // added once hostsTimeout has passed
+	hostsPause   = 100 * time.Millisecond // polling interval per thousand hosts, since each response lists them all
+	slowPause    = time.Second            // added to the interval once hostsTimeout has passed
 )
 
 // ErrUnconfirmed is wrapped by the error of End if the grant was ended, but some host has not confirmed that.
 var ErrUnconfirmed = errors.New("the end is not confirmed")
 
-// revocationJSON is how far the early end of a grant has come.
+// revocationJSON says which hosts have confirmed that a grant ended early.
 type revocationJSON struct {
 	State       api.EndState          `json:"state"`
 	Until       statement.Time        `json:"until,omitzero"` // sessions may run until then on the unconfirmed hosts
@@ -37,7 +37,7 @@ type revocationJSON struct {
 	Verdict     verdict.Verdict       `json:"verdict,omitzero"` // absent if the state is unknown
 }
 
-// endUnknown is the state in JSON when brokers could not tell.
+// endUnknown is the JSON state when the hosts' confirmations could not be read.
 const endUnknown api.EndState = "unknown"
 
 func newRevocationJSON(n requestview.Confirmation) *revocationJSON {
@@ -50,21 +50,22 @@ func newRevocationJSON(n requestview.Confirmation) *revocationJSON {
 	return nil
 }
 
-// endWatcher follows the end of one grant.
+// endWatcher tracks the hosts' confirmations that a grant has ended.
 type endWatcher struct {
 	id      broker.GrantID
 	grant   *broker.Grant        // nil unless it has been verified
 	reports *reader.GrantReports // nil until the grant has been read
 
-	user  statement.Person // these two are known for an unverified grant too
+	user  statement.Person // user and hosts are set even if the grant is unverified
 	hosts []statement.HostName
 }
 
-// readGrant reads the grant, unless it has.
+// readGrant fetches the grant, unless an earlier call has already done so.
 func (w *endWatcher) readGrant(ctx context.Context, c *cli.Connection) error {
 	if w.reports != nil {
 		return nil
 	}
+
 	r, err := c.Grant(ctx, string(w.id))
 	if u, found := reader.FindUnverified(ctx, c.Client, string(w.id), err); found {
 		w.reports = reader.NewReports(c.Client).OfUnverified(u)
@@ -95,23 +96,25 @@ func (w *endWatcher) describe(ctx context.Context, c *cli.Connection) string {
 	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, cli.ShortScope(g.Hosts, g.Labels))
 }
 
-// read returns how far the end has come. With an error, it may return what the reports up to then show.
+// read returns which hosts have confirmed the end so far. It may return a partial result together with an error.
 func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (*reader.End, error) {
 	if err := w.readGrant(ctx, c); err != nil {
 		return nil, err
 	}
-	end, err := w.reports.ReadEnd(ctx, broker.Never) // the broker's time of the end excuses no host
+	// The broker's end time is unverified, so it must not exempt any host from confirming.
+	end, err := w.reports.ReadEnd(ctx, broker.Never)
 	if end == nil {
 		return nil, cmp.Or(err, requestview.ErrNoEarlyEnd)
 	}
 	return end, err
 }
 
-// await waits until every host has confirmed the end, the grant's window is over, or the time is up. It returns the
-// last state that it could read. With once, that is the first one.
+// await polls until every host has confirmed the end, the grant expires, or the timeout passes. It returns the last
+// state that it could read. If once is set, it polls only once.
 func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.Duration, once bool) requestview.Confirmation {
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	var last requestview.Confirmation
 	for slowFrom := time.Now().Add(hostsTimeout); ; {
 		end, err := w.read(wait, c)
@@ -126,6 +129,7 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 		case isFinal, last.End == nil && (last.Warning == "" || wait.Err() == nil):
 			last = requestview.Confirmation{Warning: fmt.Sprintf("cannot check which hosts have confirmed the end: %v", cli.Cause(err))}
 		}
+
 		if time.Now().After(slowFrom) {
 			pause += slowPause
 		}
@@ -135,13 +139,14 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 	}
 }
 
-// awaitAll is await, followed by that of the related grants, because a host ends each of them separately. It returns the
-// first end that is not settled, or else the watcher's own.
+// awaitAll calls await for this grant and then for the related grants, because a host ends each of them separately. It
+// returns the first unconfirmed result, or else this grant's result.
 func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []broker.Grant, timeout time.Duration,
 	once bool) requestview.Confirmation {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	own := w.await(ctx, c, timeout, once)
+
 	for _, g := range grants {
 		hasExpired := g.Until != 0 && c.Clock() >= g.Until
 		if own.Warning != "" || g.ID == w.id || hasExpired {
@@ -155,7 +160,7 @@ func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []b
 	return own
 }
 
-// unconfirmedError is the error of a command that had to see the end confirmed. It exits as a wait that timed out.
+// unconfirmedError returns the error for --wait when some host has not confirmed. It has the exit code of a timeout.
 func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duration, n requestview.Confirmation) error {
 	command := "cancel"
 	if how == statement.Revoke {
@@ -176,12 +181,14 @@ func (w *endWatcher) printProgress(c *cli.Connection, end reader.End) {
 	if note := requestview.HostsNote(end); note != "" {
 		c.Term.Info("%s", note)
 	}
+
 	for _, host := range end.Unconfirmed[:min(len(end.Unconfirmed), api.MaxListedHosts)] {
 		c.Term.Info("%s has not confirmed: %s", host.Host, whyUnconfirmed(host, c.Clock()))
 	}
 	if more := len(end.Unconfirmed) - api.MaxListedHosts; more > 0 {
 		c.Term.Info("no confirmation yet from %s", cli.Count(more, "more host"))
 	}
+
 	switch end.State {
 	case api.EndExpired:
 		c.Term.Info("the grant's window is over, so its sessions have ended on those hosts too")
@@ -192,7 +199,8 @@ func (w *endWatcher) printProgress(c *cli.Connection, end reader.End) {
 }
 
 func (w *endWatcher) closedText(ends []broker.EndedOn) string {
-	if w.grant != nil && w.grant.Extends != "" { // hosts count a session under the grant in which it began
+	// Hosts count a session under the grant in which it began, so an extension's count would be too low.
+	if w.grant != nil && w.grant.Extends != "" {
 		return "its sessions there have ended"
 	}
 	sessions := 0

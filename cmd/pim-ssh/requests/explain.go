@@ -27,27 +27,27 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// explanation is what `explain` prints: the rules, which of them stop the person, who may approve, and what to type.
+// explanation is what `explain` prints: the rules, which of them block the user, who may approve, and what to run next.
 type explanation struct {
 	What        string            `json:"what"` // "db-admin@db1", an id, a host, or "refusal"
 	Person      statement.Person  `json:"person"`
-	Lines       []string          `json:"says"`   // what it is, or how it ended
-	Problems    []string          `json:"stops"`  // empty when nothing does
-	Rules       []policyfile.Rule `json:"rules"`  // of the role it is about; empty for a host
+	Lines       []string          `json:"says"`   // a summary of the role, host, request or grant
+	Problems    []string          `json:"stops"`  // what blocks access; empty if nothing does
+	Rules       []policyfile.Rule `json:"rules"`  // the role's rules; for a host, one item per role
 	Needs       []broker.Need     `json:"needs"`  // approvals that are missing
-	OnlyBrokers []string          `json:"unseen"` // what only brokers check
-	Next        []string          `json:"next"`   // what to type
+	OnlyBrokers []string          `json:"unseen"` // the keys of the rules that only brokers can check
+	Next        []string          `json:"next"`   // suggested next commands
 
-	Exposure []policyfile.Exposure `json:"exposure,omitempty"` // of the role, or of each role of a host
+	Exposure []policyfile.Exposure `json:"exposure,omitempty"` // for the role, or for each role of a host
 
-	title string // of the card, where What names the person too
+	title string // replaces What in the card's title, if What already names the user
 }
 
-// asker is whom an explanation is for.
+// asker is the user whose access is being explained.
 type asker struct {
 	statement.Person
-	supposed bool          // their sign-in is not known here
-	groups   []policy.Name // of a supposed sign-in
+	supposed bool          // the user's SSO session is hypothetical, because of --user or --group
+	groups   []policy.Name // the groups to assume for that session
 }
 
 // ExplainCommand is pim-ssh explain.
@@ -73,6 +73,7 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 		}),
 		ValidArgsFunction: completeSubject(env, cli.Roles, cli.Hosts),
 	}
+
 	cmd.Flags().StringVar(&person, "user", "", "explain for this `USER` or workload identity instead of yourself")
 	cmd.Flags().StringArrayVar(&groups, "group", nil, "assume an SSO session with membership of this directory "+
 		"`GROUP`, such as corp:dba")
@@ -112,6 +113,7 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who ask
 	if what == "" {
 		return explainRefusal(ctx, c, who)
 	}
+
 	name, _, _ := strings.Cut(what, "@")
 	if _, isRole := c.Policy().Roles[statement.RoleName(name)]; isRole {
 		return explainRole(ctx, c, what, who)
@@ -127,6 +129,7 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who ask
 			return explanation{}, err
 		}
 	}
+
 	if strings.HasPrefix(what, "r-") || strings.HasPrefix(what, "g-") {
 		return explainRequest(ctx, c, what)
 	}
@@ -138,12 +141,13 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who ask
 			return explanation{}, err
 		}
 	}
+
 	known := append(cli.RoleNames(c.Policy()), c.SavedHostNames("")...)
 	return explanation{}, cli.Missing("pim-ssh roles --all", "no such role, host or ID: %s%s", name,
 		cli.DidYouMean(name, known))
 }
 
-// explainRole explains a role for a person, on each of the hosts that are named.
+// explainRole explains whether a user can request a role on each of the named hosts.
 func explainRole(ctx context.Context, c *cli.Connection, what string, who asker) (explanation, error) {
 	name, where, err := parseScope(what)
 	if err != nil {
@@ -160,6 +164,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	if err := checkHostNames(ctx, c, where, hosts.Hosts); err != nil {
 		c.Term.Warn("%s", err)
 	}
+
 	host := statement.HostName("")
 	if len(where.Names) > 0 {
 		host = where.Names[0]
@@ -170,6 +175,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 			q.BudgetUsed = &budget.Used
 		}
 	}
+
 	e := explanation{What: what, Person: who.Person, Lines: policyfile.Gives(q.Role())}
 	e.addRules(q)
 	for _, other := range where.Names[min(1, len(where.Names)):] {
@@ -177,11 +183,12 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Eligibility().Stops)...)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Hosts().Stops)...)
 	}
-	// A grant by label also covers hosts that enrol later.
+	// Labels that match no host are no problem for a by_label role, which also covers hosts that enrol later.
 	if len(where.Labels) > 0 && !q.Role().ByLabel && hosts.Enrolled > 0 && len(hosts.Hosts)+hosts.Omitted == 0 {
 		e.Problems = append(e.Problems, fmt.Sprintf(noHostWithLabels, name))
 	}
 	blocked := e.addBlock(ctx, c, q)
+
 	role := q.Role()
 	asked := quoteSubject(what)
 	if !strings.Contains(what, "@") && role.Admin == "" {
@@ -191,6 +198,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	if role.Ticket != "" {
 		next += " --ticket T"
 	}
+
 	switch {
 	case blocked:
 		e.Next = []string{"a steward can remove the block: pim-ssh unblock " + text.ShellWord(string(who.Person)) + " --why \"…\""}
@@ -205,6 +213,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	default:
 		e.Next = []string{next}
 	}
+
 	if !who.supposed {
 		e.addOwnGrants(ctx, c, name, where, next)
 	}
@@ -219,7 +228,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 // active grants cover all the named hosts, it drops the command that requests the role.
 func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope,
 	request string) {
-	views, _ := cli.Read(ctx, c, (*api.Client).AllOwnRequests) // the rules hold without them
+	views, _ := cli.Read(ctx, c, (*api.Client).AllOwnRequests) // on error, explain only the rules
 	var lines, next []string
 	uncovered := slices.Clone(where.Names)
 	for _, view := range views {
@@ -234,6 +243,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 		if len(hosts) == 0 && r.Admin == "" {
 			continue
 		}
+
 		id := cli.ShortID(r.GrantID())
 		scope := cli.Scope(hosts, nil)
 		if r.Grant.From > c.Clock() {
@@ -241,12 +251,14 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 				c.Instant(r.Grant.From), c.Instant(r.Grant.Until), id))
 			continue
 		}
+
 		e.Problems = append(e.Problems, whyUnusable(ctx, c, r)...)
-		CollectIfReady(ctx, c, r) // so that the ssh commands work
+		CollectIfReady(ctx, c, r) // fetch the certificate, so that the suggested ssh commands work
 		lines = append(lines, fmt.Sprintf("already granted to you on %s as %s, until %s", scope, id, c.Until(r.Grant.Until)))
 		next = append(append(next, ssh.LoginCommands(c.Env, *r.Grant, hosts)...), requestview.ExtendCommandLine(r))
 		uncovered = slices.DeleteFunc(uncovered, func(host statement.HostName) bool { return slices.Contains(hosts, host) })
 	}
+
 	if len(where.Names) > 0 && len(uncovered) == 0 {
 		e.Next = slices.DeleteFunc(e.Next, func(command string) bool { return command == request })
 	}
@@ -254,7 +266,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 	e.Next = append(next, e.Next...)
 }
 
-// addBlock adds a block of the person's sign-ins, if brokers show one to the caller and the role rests on a sign-in.
+// addBlock adds a problem if the user needs SSO for the role and the brokers report that their SSO identity is blocked.
 func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyfile.Query) (stops bool) {
 	byName := q.Policy.As(nil)
 	role := q.Role()
@@ -264,7 +276,8 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 		(listed && byName.Eligible(q.Person, q.Name) && role.SignIn == "" && role.Factors.Ask != policy.SignInFactor) {
 		return false
 	}
-	blocks, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects) // the rules hold without them
+
+	blocks, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects) // on error, explain only the rules
 	for _, b := range blocks {
 		if b.Of == q.Person && (!isMachine || b.Subject == "") {
 			e.Problems = append(e.Problems, fmt.Sprintf("%s blocked %s (unverified)", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))
@@ -274,7 +287,7 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 	return stops
 }
 
-// signingInMayHelp reports whether the role takes or needs a sign-in that the person could make.
+// signingInMayHelp reports whether an SSO login could make the user eligible, or satisfy a rule that blocks them.
 func signingInMayHelp(q policyfile.Query) bool {
 	if _, isMachine := q.Policy.Machines[q.Person]; isMachine {
 		return false
@@ -287,11 +300,11 @@ func signingInMayHelp(q policyfile.Query) bool {
 	})
 }
 
-// newRoleQuery asks what a role means for a person on a host, or anywhere if host is "".
+// newRoleQuery returns a query about a user's access to a role on a host, or on any host if host is "".
 func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host statement.HostName,
 	hosts client.FoundHosts) policyfile.Query {
 	if hosts.Enrolled == 0 && c.Policy().SignInOf(c.Person()).ProvidersWord() {
-		host = "" // brokers show no hosts to somebody without any right
+		host = "" // brokers hide hosts from an SSO user without access, so the host cannot be checked
 	}
 	known, enrolled := hosts.Hosts[host]
 	q := policyfile.Query{Policy: c.Policy(), Name: name, Person: who.Person, Host: host, Enrolled: enrolled,
@@ -302,7 +315,7 @@ func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host st
 	return q
 }
 
-// addRules adds a role's rules, what of them stops the person, and which of them only brokers check.
+// addRules adds a role's rules, and notes which of them block the user and which only brokers check.
 func (e *explanation) addRules(q policyfile.Query) {
 	e.Rules = q.Rules()
 	e.Exposure = policyfile.Exposures(q.Policy, q.Name, statement.TimeOf(q.Now))
@@ -322,6 +335,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 	if err != nil {
 		return explanation{}, err
 	}
+
 	now := c.Clock()
 	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.Scope(r.Hosts, r.Labels))
 	e := explanation{What: title + " for " + string(r.Person), title: title, Person: r.Person, Needs: r.Needs}
@@ -329,6 +343,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 	if err != nil {
 		return explanation{}, err
 	}
+
 	var first statement.HostName
 	if names := slices.Concat(r.Hosts, slices.Sorted(maps.Keys(hosts.Hosts))); len(names) > 0 {
 		first = names[0]
@@ -337,13 +352,14 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 	q.Policy = q.Policy.As(r.SignedIn)
 	q.Asked = r.Created
 	e.addRules(q)
+
 	switch state := r.State(now); {
 	case r.Grant != nil:
 		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), c.Instant(r.Grant.From),
 			c.Time(r.Grant.Until))}
 		e.Problems = append(whyEnded(c, r), whyUnusable(ctx, c, r)...)
 		e.Next = nextForGrant(ctx, c, r, now)
-		if len(r.Labels) == 0 { // by label, only one host was fetched
+		if len(r.Labels) == 0 { // for a request by label, only one host was fetched
 			e.addMissingHosts(c.Env, *r.Grant, hosts)
 		}
 	case r.Invalid != nil && state == api.Pending:
@@ -364,7 +380,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 // addMissingHosts says which of the hosts that a grant names are gone, and drops the commands that log in to them.
 func (e *explanation) addMissingHosts(env *cli.Env, g broker.Grant, found client.FoundHosts) {
 	for _, name := range g.Hosts {
-		if _, isEnrolled := found.Hosts[name]; isEnrolled || found.Enrolled == 0 { // some users are shown no hosts
+		if _, isEnrolled := found.Hosts[name]; isEnrolled || found.Enrolled == 0 { // brokers hide all hosts from some users
 			continue
 		}
 		logins := ssh.LoginCommands(env, g, []statement.HostName{name})
@@ -378,14 +394,14 @@ func whyEnded(c *cli.Connection, r client.Request) []string {
 	if r.Grant.Ended != nil {
 		return requestview.EndedText(c, r)
 	}
-	// A grant outlives the provider's key that proved it.
+	// A grant stays valid after the identity provider retires the key that signed its token.
 	if _, err := broker.Prove(c.Chain(), r.Dossier); err != nil && !errors.Is(err, idtoken.ErrNoKey) {
 		return []string{"the current policy would not grant this: " + err.Error()}
 	}
 	return nil
 }
 
-// nextForGrant returns the commands that fit a grant.
+// nextForGrant returns the commands to suggest for a grant.
 func nextForGrant(ctx context.Context, c *cli.Connection, r client.Request, now statement.Time) []string {
 	phase := r.Grant.Phase(now)
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
@@ -405,7 +421,7 @@ func nextForGrant(ctx context.Context, c *cli.Connection, r client.Request, now 
 	return []string{"pim-ssh show " + cli.ShortID(r.ID())}
 }
 
-// nextForPending returns the commands that fit a pending request.
+// nextForPending returns the commands to suggest for a pending request.
 func nextForPending(c *cli.Connection, r client.Request, now statement.Time) []string {
 	switch {
 	case c.Owns(r):
@@ -429,6 +445,7 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker) (explanat
 			e = about
 		}
 	}
+
 	e.What = "refusal of " + last.Command + " " + last.About
 	e.title = ""
 	e.Lines = append([]string{"refused at " + c.Time(last.At) + " with this message:", last.Message},
@@ -451,6 +468,7 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 		"labels: " + cmp.Or(cli.Labels(host.Token.Labels), "none"),
 		"accounts that require a grant: " + cli.List(doc.GrantOnlyAccounts(name, host.Token.Labels)),
 	}
+
 	for _, role := range cli.RoleNames(doc) {
 		if !doc.Roles[statement.RoleName(role)].Hosts.Selects(name, host.Token.Labels) {
 			continue
@@ -485,6 +503,7 @@ func (e explanation) card(c *cli.Connection) term.Card {
 	for _, need := range e.Needs {
 		fields = append(fields, term.NewField("needs", need.String()))
 	}
+
 	fields = append(fields, term.Field{Label: "next", Lines: e.Next})
 	return term.Card{Title: fmt.Sprintf("%s, for %s", cmp.Or(e.title, e.What), e.Person), Fields: fields}
 }

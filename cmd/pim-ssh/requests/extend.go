@@ -36,6 +36,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
+
 	takeID(env, cmd, "pim-ssh status", ssh.OwnGrants, func(ctx context.Context, c *cli.Connection, id string) error {
 		body, err := draftExtension(ctx, c, id, hosts, flags)
 		if err != nil {
@@ -43,6 +44,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		}
 		return submitOrResume(ctx, c, body, flags)
 	})
+
 	flags.register(cmd)
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
 	_ = cmd.RegisterFlagCompletionFunc("host", completeRequestedHosts(env)) // fails only for an unknown flag
@@ -61,6 +63,7 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if err := ssh.CheckUsable(c, r); err != nil {
 		return body, err
 	}
+
 	names := r.Grant.Hosts
 	if len(only) > 0 {
 		if names, err = narrowHosts(ctx, c, names, requestview.HostsFilter(r, api.HostFilter{}), only); err != nil {
@@ -71,12 +74,14 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if err != nil {
 		return body, err
 	}
+
 	if err := signInToBeEligible(ctx, c, r.Role, flags); err != nil {
 		return body, err
 	}
 	if err := CheckEligible(c, r.Role); err != nil {
 		return body, err
 	}
+
 	body, err = newRequest(c, flags, r.Role, names)
 	if err != nil {
 		return body, err
@@ -88,6 +93,7 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	body.At = r.Grant.Until
 	body.Expires = min(body.Expires, r.Grant.Until)
 	body.Ticket = cmp.Or(body.Ticket, r.Ticket)
+
 	for _, other := range related.Open(c.Clock()) {
 		if other.Grant == nil && mayShareHost(other.Hosts, names) && !requestsTheSame(other.Request, body) {
 			return body, broker.Refusef(broker.Conflict, "wait for its approval, or withdraw it: pim-ssh cancel "+currentID(other),
@@ -97,8 +103,8 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	return finishDraft(ctx, c, body, hosts, flags)
 }
 
-// findLastGrant returns the grant to extend so that time adds up: of all that are related to an ID and cover the hosts,
-// the one that expires last.
+// findLastGrant returns the grant to extend: the one that expires last among those that are related to id and cover the
+// hosts. Extending an earlier one would overlap time that is already granted.
 func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []string) (client.Request, Related, error) {
 	var related Related
 	typed, err := c.Find(ctx, id)
@@ -108,6 +114,7 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 	if len(only) == 0 && typed.Grant != nil {
 		only = cli.Strings(typed.Grant.Hosts)
 	}
+
 	covering := related.openGrants(c.Clock()).where(func(r client.Request) bool {
 		isMissing := func(host string) bool { return !slices.Contains(r.Grant.Hosts, statement.HostName(host)) }
 		return len(r.Grant.Hosts) == 0 || (len(only) > 0 && !slices.ContainsFunc(only, isMissing))
@@ -121,7 +128,7 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 
 // warnOfRunningGrant tells a user who requests a role again that the new grant does not keep their sessions open.
 func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request) {
-	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants) // only for the warning; the newest come first
+	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants) // newest first; on error, there is just no warning
 	for _, g := range own {
 		isRunning := g.Phase == broker.PhaseActive || summary.Body[statement.Request](g.Dossier.Request).Extends != ""
 		isSameAccess := g.Person == r.Person && g.Role == r.Role && mayShareHost(g.Hosts, r.Hosts)

@@ -25,12 +25,14 @@ type Past struct {
 	whyRevoked map[broker.RequestID]string
 }
 
-// ReadPast verifies each request as if brokers still held it. That none is missing cannot be verified.
+// ReadPast fetches the user's past requests, and verifies each in the same way as a current request. It cannot verify
+// that the list is complete.
 func ReadPast(ctx context.Context, c *cli.Connection) (Past, error) {
 	shown, err := cli.Read(ctx, c, (*api.Client).PastRequests)
 	if broker.KindOf(err) == broker.Missing {
 		return Past{Notes: []string{"brokers before release 0.4.0 show a request only until an hour after it ends"}}, nil
 	}
+
 	p := Past{whyRevoked: map[broker.RequestID]string{}}
 	failures := []error(nil)
 	for _, one := range shown.Requests {
@@ -46,6 +48,7 @@ func ReadPast(ctx context.Context, c *cli.Connection) (Past, error) {
 			p.Requests = append(p.Requests, r)
 		}
 	}
+
 	if len(failures) > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("left out %s that could not be verified: %v", cli.Count(len(failures), "request"), failures[0]))
 	}
@@ -55,7 +58,7 @@ func ReadPast(ctx context.Context, c *cli.Connection) (Past, error) {
 	return p, err
 }
 
-// Find returns the one request whose ID, or whose grant's, starts as typed.
+// Find returns the request that matches a prefix of a request or grant ID, if exactly one does.
 func (p Past) Find(id string) (client.Request, bool) {
 	found := cli.Keep(p.Requests, func(r client.Request) bool {
 		return strings.HasPrefix(string(r.Dossier.Stem()), client.BareID(id))
@@ -66,14 +69,14 @@ func (p Past) Find(id string) (client.Request, bool) {
 	return found[0], true
 }
 
-// Page is the page of one of the requests. Brokers no longer show its activity.
+// Page returns the web page of a past request. It has no activity, because brokers no longer provide that.
 func (p Past) Page(ctx context.Context, c *cli.Connection, r client.Request) requestview.Page {
 	confirmation := requestview.ConfirmationOf(ctx, c, r, reader.NewReports(c.Client).Of(r))
 	card := confirmation.AddTo(requestview.CardWithReason(ctx, c, r, p.whyRevoked[r.ID()]))
 	return requestview.NewPage(requestview.Summarise(c, r), card, confirmation)
 }
 
-// With returns the requests together with those that brokers still hold, each once, newest first.
+// With merges the past requests with those that brokers still hold, without duplicates and newest first.
 func (p Past) With(held []client.Request) []client.Request {
 	all := slices.Concat(held, p.Requests)
 	slices.SortStableFunc(all, func(a, b client.Request) int {
@@ -88,7 +91,7 @@ type HistoryEntry struct {
 	Request client.Request
 }
 
-// History returns the requests together with those that brokers still hold, newest first.
+// History returns the user's past and current requests, newest first.
 func (p Past) History(ctx context.Context, c *cli.Connection) (all []HistoryEntry, _ error) {
 	held, err := Own(ctx, c)
 	if err != nil {
@@ -98,6 +101,7 @@ func (p Past) History(ctx context.Context, c *cli.Connection) (all []HistoryEntr
 	if err != nil {
 		c.Term.Warn("%s", err)
 	}
+
 	for _, r := range p.With(held) {
 		e := HistoryEntry{requestview.Summarise(c, r), r}
 		if i := slices.IndexFunc(ends, func(end api.EarlyEnd) bool { return string(end.Grant) == e.ID }); i >= 0 {
@@ -122,6 +126,7 @@ func listHistory(ctx context.Context, c *cli.Connection) error {
 	for _, note := range past.Notes {
 		c.Term.Warn("%s", note)
 	}
+
 	table := term.Table{Header: []string{"ID", "REQUESTED", "ROLE", "HOSTS", "STATE", "WHY", "ANSWERS"}}
 	for _, e := range all {
 		if !c.JSON() {
@@ -130,6 +135,7 @@ func listHistory(ctx context.Context, c *cli.Connection) error {
 			return err
 		}
 	}
+
 	if len(table.Rows) > 0 {
 		c.Term.PrintTable(table)
 	} else if !c.JSON() && len(past.Notes) == 0 {

@@ -44,16 +44,16 @@ func InboxCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// Item is one thing that waits for the person.
+// Item is a request, review or task in the user's inbox.
 type Item struct {
-	Key  string   // tells it from the others; of a review, it is the grant's ID or the session's hash
-	Row  []string // as inboxHeader
+	Key  string   // unique in the inbox; for a review, the grant's ID or the session's hash
+	Row  []string // one value for each column of inboxHeader
 	Task string   // a sentence, for an item that has no Row
 	json any
-	Next string // what to type about it
+	Next string // a hint with the command that handles the item
 
-	at   statement.Time // when it arrived; zero if only Row says so
-	tone term.Tone      // of the role
+	at   statement.Time // when the item arrived; if zero, the text in Row is shown
+	tone term.Tone      // the colour of the ROLE column
 
 	isEarly bool // a review of access that has not ended, which cannot be signed yet
 
@@ -71,7 +71,7 @@ func (item Item) withDetails() Item {
 	return item
 }
 
-// cells is Row for a table.
+// cells returns Row as table cells, formatted for a terminal.
 func (item Item) cells(c *cli.Connection) []term.Cell {
 	cells := term.Cells(item.Row...)
 	role := slices.Index(inboxHeader, "ROLE")
@@ -122,10 +122,12 @@ func listInbox(ctx context.Context, c *cli.Connection) error {
 	if c.JSON() {
 		return inbox.printNew(c, map[string]bool{})
 	}
+
 	inbox.Warn(c)
 	if inbox.IsEmpty() {
 		c.Term.Info("nothing is waiting for you")
 	}
+
 	var items []Item
 	var rows [][]term.Cell
 	for _, item := range inbox.items(c.Clock()) {
@@ -139,10 +141,12 @@ func listInbox(ctx context.Context, c *cli.Connection) error {
 	if len(rows) == 0 {
 		return nil
 	}
+
 	c.Term.PrintTable(term.Table{Header: inboxHeader, Rows: rows})
 	for _, item := range items {
 		item.printNotes(c.Term)
 	}
+
 	printed := map[string]bool{}
 	for _, item := range items {
 		if !printed[item.Next] {
@@ -159,6 +163,7 @@ func watchInbox(ctx context.Context, c *cli.Connection) error {
 	changes := c.Changes(nil)
 	changes.Others = true
 	c.Term.Info("watching for new items; to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …")
+
 	for {
 		err := printNewItems(ctx, c, printed)
 		if ctx.Err() != nil {
@@ -173,7 +178,7 @@ func watchInbox(ctx context.Context, c *cli.Connection) error {
 	}
 }
 
-// printNewItems prints the items that were not printed before. The policy may have changed since.
+// printNewItems refreshes the policy and the inbox, and prints the items that were not printed before.
 func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bool) error {
 	if err := c.Update(ctx); err != nil {
 		return err
@@ -192,6 +197,7 @@ func (in Inbox) printNew(c *cli.Connection, printed map[string]bool) error {
 		}
 		printed[warning] = true
 	}
+
 	for _, item := range in.items(c.Clock()) {
 		if printed[item.Key] {
 			continue
@@ -225,12 +231,12 @@ func (item Item) printAlone(t *term.Terminal) {
 type Inbox struct {
 	requests []client.Request
 	skipped  int      // requests that failed verification
-	Reviews  []Item   // of grants and break-glass sessions
-	Policy   []Item   // access reviews, and what waits for a steward
+	Reviews  []Item   // emergency grants and break-glass sessions to review
+	Policy   []Item   // access reviews, and tasks for stewards
 	Unread   []string // a warning for each part that could not be read
 }
 
-// HasInbox reports whether requests or policy tasks can wait for the user, if only after a new SSO login.
+// HasInbox reports whether the user can receive requests or policy tasks, now or after renewing an expired SSO session.
 func HasInbox(c *cli.Connection) bool {
 	doc := c.Policy()
 	for role := range doc.Roles {
@@ -246,7 +252,7 @@ func (in Inbox) DueReviews() int {
 	return len(cli.Keep(in.Reviews, func(review Item) bool { return !review.isEarly }))
 }
 
-// ReadInbox fails if it cannot read the requests. Other failures are in Unread.
+// ReadInbox reads the user's inbox. It fails if it cannot read the requests, and reports other failures in Unread.
 func ReadInbox(ctx context.Context, c *cli.Connection) (in Inbox, err error) {
 	in.requests, in.skipped, err = decidable(ctx, c)
 	if err != nil {
@@ -255,6 +261,7 @@ func ReadInbox(ctx context.Context, c *cli.Connection) (in Inbox, err error) {
 	if err := checkInboxSession(c); err != nil {
 		in.Unread = append(in.Unread, err.Error())
 	}
+
 	read := func(part string, list func(context.Context, *cli.Connection) ([]Item, error)) []Item {
 		items, err := list(ctx, c)
 		if err != nil {
@@ -311,7 +318,8 @@ func requestItem(r client.Request, now statement.Time) Item {
 	}
 }
 
-// ReviewItems returns the emergency grants, and the entries to hosts, that wait for the person's review.
+// ReviewItems returns the emergency grants and the break-glass and console sessions that are waiting for the user's
+// review.
 func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
@@ -321,6 +329,7 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	now := c.Clock()
 	doc := c.Policy()
 	var items []Item
@@ -335,6 +344,7 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	for _, review := range reviews {
 		items = append(items, reviewItem(ctx, c, review, held[review.Grant]))
 	}
+
 	entries, invalid, err := hosts.Entries(ctx, c)
 	if invalid > 0 {
 		err = fmt.Errorf("%s failed verification", cli.Count(invalid, "break-glass or console session"))
@@ -348,7 +358,8 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	return items, err
 }
 
-// reviewItem describes an emergency grant by its signed bytes, as long as brokers hold them.
+// reviewItem describes a grant that needs review. It uses the signed request if brokers still hold it, and otherwise
+// marks the reason as unverified.
 func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, held api.RequestView) Item {
 	hosts := ""
 	reason := review.Reason + cli.Unverified
@@ -364,6 +375,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 	if review.Alert != "" {
 		reason = "alert " + string(review.Alert) + "; " + reason
 	}
+
 	return Item{
 		Key: string(review.Grant), json: reviewJSON{review.Grant, review.Person, review.Role, review.At,
 			review.Reason},
@@ -373,7 +385,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 	}
 }
 
-// renewalItems returns the later ends that people ask of the stewards.
+// renewalItems returns users' requests to the stewards to extend their eligibility.
 func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	renewals, err := cli.Read(ctx, c, (*api.Client).Renewals)
 	var items []Item
@@ -412,6 +424,7 @@ func proposalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	if p == nil || slices.Contains(p.Signed.Stewards, c.Person()) {
 		return nil, err
 	}
+
 	hash := p.Proof.Hash()
 	changes := policyfile.Difference(c.Policy(), p.Next)
 	shown := proposalJSON{Revision: p.Next.Revision, Hash: hash, Person: p.By, Signers: p.Signed.Stewards,
@@ -420,6 +433,7 @@ func proposalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	if hosts.ChangesLabels(c.Policy(), p.Next) {
 		what += ", including labels of hosts"
 	}
+
 	return []Item{{
 		Key:  "revision " + hash.String(),
 		json: shown,

@@ -14,14 +14,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 )
 
-// taskJSON shares no key with the inbox's other lines, so that no script mistakes it for one of them.
+// taskJSON is an inbox task in JSON. It shares no key with the inbox's other lines, so that no script mistakes it for
+// one of them.
 type taskJSON struct {
 	Task    string `json:"task"`
 	About   string `json:"about"`
 	Command string `json:"command"`
 }
 
-// item takes a value that differs when the same task comes up again.
+// item returns the task as an inbox item. occasion becomes part of the key, so that --watch prints a task again when it
+// recurs.
 func (t taskJSON) item(occasion any, text string) Item {
 	return Item{Key: fmt.Sprint(t, occasion), json: t, Task: text, Next: t.Command}
 }
@@ -40,12 +42,14 @@ func accessReviewItems(ctx context.Context, c *cli.Connection) (items []Item, _ 
 		if err != nil {
 			return items, err
 		}
+
 		name := string(role)
 		open := slices.IndexFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Open && e.Person != c.Person() })
 		if isReviewer && open >= 0 {
 			task := taskJSON{"access_review", name, "pim-ssh access eligibility list " + name}
 			items = append(items, task.item(all[open].Due, "the eligibility review of "+name+" is open"))
 		}
+
 		removed := slices.IndexFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Remove })
 		if isSteward && removed >= 0 {
 			task := taskJSON{"prune", name, "pim-ssh policy prune"}
@@ -67,7 +71,8 @@ func blockedKeyItems(ctx context.Context, c *cli.Connection) (items []Item, _ er
 			items = append(items, task.item(b.At, fmt.Sprintf("%s blocked a key of %s: %q%s", b.By, b.Of, b.Why, cli.Unverified)))
 		}
 	}
-	// One command replaces all of a user's keys.
+
+	// Drop duplicates, because one command replaces all of a user's keys.
 	slices.SortFunc(items, func(a, b Item) int { return cmp.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(items, func(a, b Item) bool { return a.Key == b.Key }), err
 }

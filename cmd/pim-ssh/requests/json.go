@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// requestJSON is a request as -o json prints it, from verified bytes.
+// requestJSON is a verified request as -o json prints it.
 type requestJSON struct {
 	ID        broker.RequestID     `json:"id"`
 	Role      statement.RoleName   `json:"role"`
@@ -28,59 +28,60 @@ type requestJSON struct {
 	Decisions []signedDecisionJSON `json:"decisions"`
 	Grant     *broker.GrantID      `json:"grant"` // null until approved
 
-	Labels  map[string]string           `json:"labels,omitempty"`     // in place of a scope
-	Admin   statement.Admin             `json:"admin,omitzero"`       // of an admin role, which has no scope
-	At      statement.Time              `json:"at,omitzero"`          // it starts then; none: at once
-	Extends broker.GrantID              `json:"extends,omitzero"`     // whose sessions go on under its grant
-	Factor  policy.FactorKind           `json:"factor,omitzero"`      // what its signature shows beside the key
-	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
+	Labels  map[string]string           `json:"labels,omitempty"`     // set instead of Scope for a request by label
+	Admin   statement.Admin             `json:"admin,omitzero"`       // set for an admin role, which has no scope
+	At      statement.Time              `json:"at,omitzero"`          // the scheduled start; zero means immediately
+	Extends broker.GrantID              `json:"extends,omitzero"`     // the grant that this request extends
+	Factor  policy.FactorKind           `json:"factor,omitzero"`      // the MFA that the request's signature proves
+	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // show only: unverified facts from the brokers
 
-	Earlier *reader.Earlier `json:"earlier,omitzero"` // with show, for those who may decide it
+	Earlier *reader.Earlier `json:"earlier,omitzero"` // show only: earlier use of the role, for approvers
 
-	Asker *requestview.RequesterJSON `json:"asker,omitzero"` // where the policy has issuers
-	// the names in decisions whose tokens cannot be verified here; those are not among Decisions
+	Asker *requestview.RequesterJSON `json:"asker,omitzero"` // set if the policy has identity providers
+	// Unverified lists the users whose decisions are left out of Decisions, because their SSO tokens cannot be verified
+	// here.
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
 
-	Activity        []hosts.Activity `json:"activity,omitempty"`        // with show
-	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"` // with show, once it is a grant
-	EndedWhy        string           `json:"ended_why,omitzero"`        // with show: why its grant was revoked, as brokers say
+	Activity        []hosts.Activity `json:"activity,omitempty"`        // set only by show
+	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"` // set only by show, for a granted request
+	EndedWhy        string           `json:"ended_why,omitzero"`        // show only: the unverified reason for a revocation
 
-	Revocation *revocationJSON   `json:"revocation,omitzero"` // with show: of a grant that ended early
-	Continues  *continuationJSON `json:"continues,omitzero"`  // with show
+	Revocation *revocationJSON   `json:"revocation,omitzero"` // set only by show, if the grant ended early
+	Continues  *continuationJSON `json:"continues,omitzero"`  // set only by show
 }
 
 // signedDecisionJSON is a verified decision.
 type signedDecisionJSON struct {
 	api.DecisionView `json:",embed"`
-	Passkey          string `json:"passkey,omitzero"` // its fingerprint, if one signed
+	Passkey          string `json:"passkey,omitzero"` // the passkey's fingerprint, if a passkey signed
 }
 
-// grantJSON is a grant as -o json prints it, computed here from verified bytes.
+// grantJSON is a grant as -o json prints it, derived from the verified grant proof.
 type grantJSON struct {
 	ID       broker.GrantID       `json:"id"`
 	Request  broker.RequestID     `json:"request"`
 	Person   statement.Person     `json:"person"`
 	Role     statement.RoleName   `json:"role"`
 	Hosts    []statement.HostName `json:"hosts"`
-	Labels   map[string]string    `json:"labels,omitempty"` // without hosts: every host of the role that has them
+	Labels   map[string]string    `json:"labels,omitempty"` // if Hosts is empty, these select among the role's hosts
 	Admin    statement.Admin      `json:"admin,omitzero"`
 	Accounts []statement.Account  `json:"accounts"`
 	From     statement.Time       `json:"from"`
 	Until    statement.Time       `json:"until"`
 	Phase    broker.Phase         `json:"phase"`
-	EndedBy  statement.Person     `json:"ended_by"` // "" when nobody did, or it is not known
+	EndedBy  statement.Person     `json:"ended_by"` // empty if nobody ended the grant, or if unknown
 	EndedOn  []broker.EndedOn     `json:"ended_on,omitempty"`
-	Activity []hosts.Activity     `json:"activity,omitempty"` // with show
+	Activity []hosts.Activity     `json:"activity,omitempty"` // set only by show
 
-	ActivityVerdict verdict.Verdict `json:"activity_verdict,omitzero"` // with show
+	ActivityVerdict verdict.Verdict `json:"activity_verdict,omitzero"` // set only by show
 
-	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // of the holder
-	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // whose sign-in ends the window early
-	EndedWhy   string           `json:"ended_why,omitzero"`    // with show: why it was revoked, as brokers say
-	Revocation *revocationJSON  `json:"revocation,omitzero"`   // if it ended early
+	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // the holder's SSO session
+	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // the user whose SSO session limits the grant's duration
+	EndedWhy   string           `json:"ended_why,omitzero"`    // show only: the unverified reason for a revocation
+	Revocation *revocationJSON  `json:"revocation,omitzero"`   // set if the grant ended early
 
 	Extends   broker.GrantID    `json:"extends,omitzero"`
-	Continues *continuationJSON `json:"continues,omitzero"` // with show
+	Continues *continuationJSON `json:"continues,omitzero"` // set only by show
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {
@@ -93,6 +94,7 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 	if r.Signer.Verified {
 		out.Factor = policy.SecurityKey
 	}
+
 	for _, d := range r.Decisions {
 		if d.Unverified != nil {
 			out.Unverified = append(out.Unverified, d.Person)
@@ -104,13 +106,14 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 		}
 		out.Decisions = append(out.Decisions, one)
 	}
+
 	if r.Grant != nil {
 		out.Grant = &r.Grant.ID
 	}
 	return out
 }
 
-// newGrantJSON is the grant as its signed bytes say, and who ended it as brokers say.
+// newGrantJSON converts a verified grant. EndedBy is reported by the brokers and is unverified.
 func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	g := r.Grant
 	out := grantJSON{

@@ -17,13 +17,13 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// These checks name early what a broker would refuse too, so that nobody files a request in vain. What they let through
-// is still checked by brokers and hosts.
+// The checks in this file report early what a broker would refuse, so that users do not submit requests in vain.
+// Brokers and hosts still check everything themselves.
 
-// eligibilityNotice is how long before a dated eligibility ends the commands that have to do with it warn its holder.
+// eligibilityNotice is how long before a temporary eligibility expires that commands start to warn the user.
 const eligibilityNotice = 14 * statement.Day
 
-// CheckEligible refuses a role that is not there, or that the person may not ask for.
+// CheckEligible returns an error if a role does not exist, or the user is not eligible for it.
 func CheckEligible(c *cli.Connection, role statement.RoleName) error {
 	doc := c.Policy()
 	if _, known := doc.Roles[role]; !known {
@@ -36,17 +36,19 @@ func CheckEligible(c *cli.Connection, role statement.RoleName) error {
 	return nil
 }
 
-// checkNotAnAccount refuses ACCOUNT@HOST, which is what ssh takes, and names the roles that give that account.
+// checkNotAnAccount catches a user who typed ACCOUNT@HOST, as for ssh, instead of ROLE@HOST. The error names the roles
+// that give that account.
 func checkNotAnAccount(ctx context.Context, c *cli.Connection, name statement.RoleName, where roleScope) error {
 	if _, isRole := c.Policy().Roles[name]; isRole {
 		return nil
 	}
 	enrolled, err := c.HostsNamed(ctx, where.Names...)
-	if err == nil { // without the hosts' labels, the hint may name more roles
+	if err == nil { // on error, continue without labels; the hint may then list more roles
 		if err := checkHostNames(ctx, c, where, enrolled); err != nil {
 			return err
 		}
 	}
+
 	var hosts []broker.Host
 	for _, host := range where.Names {
 		hosts = append(hosts, broker.Host{Name: host, Labels: enrolled[host].Token.Labels})
@@ -93,7 +95,7 @@ func checkLimits(c *cli.Connection, body statement.Request, hosts map[statement.
 	return checkEligibleOnHosts(c, body, hosts)
 }
 
-// checkEligibleOnHosts refuses a request for a host on which the person is not eligible when the window begins.
+// checkEligibleOnHosts refuses a request if the user is not eligible on one of its hosts when the grant would start.
 func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[statement.HostName]client.Host) error {
 	from := body.EarliestStart()
 	entries := c.Policy().EligibilityOf(c.Person(), body.Role)
@@ -106,6 +108,7 @@ func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[s
 				"you are not eligible for %s on %s at %s", body.Role, name, c.Instant(from))
 		}
 	}
+
 	if end := EligibleUntil(c, body.Role); end != 0 && end < from.Add(body.Duration) {
 		c.Term.Warn("the grant will end early, at %s, when your eligibility for %s expires", c.Time(end),
 			body.Role)
@@ -113,12 +116,12 @@ func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[s
 	return nil
 }
 
-// EligibleUntil returns when the last of the person's eligibilities for a role ends; zero when one has no end.
+// EligibleUntil returns when the user's last eligibility for a role expires, or zero if they are eligible permanently.
 func EligibleUntil(c *cli.Connection, role statement.RoleName) statement.Time {
 	return fsm.EligibleUntil(c.Policy(), c.Person(), role)
 }
 
-// WarnOfEligibilityEnd warns where the person's eligibility for a role ends soon.
+// WarnOfEligibilityEnd warns if the user's eligibility for any of the roles expires soon.
 func WarnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
 	now := c.Clock()
 	for _, role := range roles {
@@ -132,19 +135,21 @@ func WarnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
 	}
 }
 
-// checkBudget refuses a request for more than brokers say is left of the role's budget.
+// checkBudget refuses a request that exceeds the user's remaining time budget for the role, as reported by the brokers.
 func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request) error {
 	if c.Policy().Roles[body.Role].Budget == (policy.Budget{}) {
 		return nil
 	}
 	budget, err := budgetOf(ctx, c, body.Role)
 	if err != nil || budget == nil {
-		return nil // brokers refuse it themselves
+		return nil // the brokers enforce the budget anyway
 	}
+
 	left := max(0, budget.Time-budget.Used)
 	if body.Duration <= left {
 		return nil
 	}
+
 	hint := "pim-ssh explain " + string(body.Role)
 	if left > 0 {
 		hint = fmt.Sprintf("pim-ssh request %s --for %s --why \"…\"", cli.RoleAndScope(body.Role, body.Hosts, body.Labels),
@@ -154,7 +159,7 @@ func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request)
 		cli.Duration(budget.Time), cli.Duration(budget.Per), cli.Duration(body.Duration))
 }
 
-// budgetOf returns what the person has used of a role's budget, and nil when the role has none.
+// budgetOf returns the user's time budget for a role and how much is used, or nil if the role has no budget.
 func budgetOf(ctx context.Context, c *cli.Connection, role statement.RoleName) (*api.BudgetView, error) {
 	views, err := cli.Read(ctx, c, (*api.Client).RolesWithoutHosts)
 	for _, view := range views {

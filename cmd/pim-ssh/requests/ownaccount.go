@@ -15,7 +15,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// printOwnAccountNotes says what a role needs from the user's own account on hosts, and what it does to it.
+// printOwnAccountNotes explains how a role depends on or affects the user's own account on hosts.
 func printOwnAccountNotes(c *cli.Connection, r client.Request) {
 	role := r.Under.Roles[r.Role]
 	if r.Extends != "" || r.Admin != "" {
@@ -30,8 +30,8 @@ func printOwnAccountNotes(c *cli.Connection, r client.Request) {
 	}
 }
 
-// whyUnusable returns what hosts have reported against the account or the groups of an active grant, unless the grant
-// has been used there since.
+// whyUnusable returns the problems that hosts have reported with the account or groups of an active grant. It ignores a
+// host's problem if a session has started there since.
 func whyUnusable(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	if r.Grant.Phase(c.Clock()) != broker.PhaseActive {
 		return nil

@@ -36,6 +36,7 @@ func PipelineCommand(env *cli.Env) *cobra.Command {
 			return runPipeline(cmd.Context(), env, args[0], args[1:], job, request)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&job.ChainFile, "chain", "", "the signed policy `FILE` from a steward (default: the deployment "+
 		"that this account has joined)")
@@ -71,11 +72,12 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, command []st
 		return cli.Usage(fmt.Sprintf("pim-ssh access pipeline %s --why \"…\"", quoteSubject(subject)),
 			"a reason is required; it is kept in the audit log")
 	}
-	if len(command) > 0 { // before an approver is asked
+	if len(command) > 0 { // catch a missing command before bothering an approver
 		if _, err := exec.LookPath(command[0]); err != nil {
 			return cli.Usage("give the path of an executable file after --", "cannot run the command: %v", err)
 		}
 	}
+
 	job.Role = role
 	c, err := job.SignIn(ctx, env)
 	if err != nil {
@@ -84,6 +86,7 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, command []st
 	if err := login.SetUpJob(ctx, env); err != nil {
 		return err
 	}
+
 	body, err := draftRequest(ctx, c, role, where, request)
 	if err != nil {
 		return err
@@ -91,18 +94,22 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, command []st
 	return requestAndRun(ctx, c, body, command, request)
 }
 
-// requestAndRun leaves a grant open only if there is no command and all went well, because later steps then need it.
+// requestAndRun requests access, runs the command, and then gives the access up. If there is no command and no error,
+// it leaves the grant open for the job's later steps.
 func requestAndRun(ctx context.Context, c *cli.Connection, body statement.Request, command []string, flags requestFlags) error {
 	ctx, stop := untilCancelled(ctx)
 	defer stop()
+
 	var resumed broker.Stem
-	if same, _ := findPending(ctx, c, body); same != nil { // from an attempt of this step that was killed
+	if same, _ := findPending(ctx, c, body); same != nil { // left over from an earlier run of this step that was killed
 		resumed = same.Dossier.Stem()
 	}
+
 	err := cmp.Or(submitOrResume(ctx, c, body, flags), c.Results.Err())
 	if err == nil && len(command) > 0 {
 		err = runJobCommand(ctx, c.Env, command)
 	}
+
 	if late, is := errors.AsType[*cli.TimedOut](err); is {
 		late.Hint = "run the job again when an approver is available"
 	}

@@ -20,15 +20,15 @@ const (
 	stopTimeout = 3 * time.Second
 )
 
-// untilCancelled returns a context that ends when a CI system cancels the job. Until stop is called, neither a repeated
-// signal nor a closed log kills this process.
+// untilCancelled returns a context that ends when a CI system cancels the job. Until stop is called, the process
+// survives repeated signals and a closed output pipe, so that it can clean up.
 func untilCancelled(ctx context.Context) (_ context.Context, stop func()) {
 	signals := []os.Signal{syscall.SIGINT, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+	if !signal.Ignored(syscall.SIGHUP) { // keep ignoring SIGHUP under nohup
 		signals = append(signals, syscall.SIGHUP)
 	}
 	brokenPipe := make(chan os.Signal, 1)
-	signal.Notify(brokenPipe, syscall.SIGPIPE) // the command would inherit signal.Ignore
+	signal.Notify(brokenPipe, syscall.SIGPIPE) // not signal.Ignore, which the child process would inherit
 	ctx, cancel := signal.NotifyContext(ctx, signals...)
 	return ctx, func() {
 		cancel()
@@ -36,7 +36,8 @@ func untilCancelled(ctx context.Context) (_ context.Context, stop func()) {
 	}
 }
 
-// runJobCommand runs a command until it exits or ctx ends. It stays in our process group, which GitLab signals as a whole.
+// runJobCommand runs a command until it exits or ctx ends. The command stays in our process group, because GitLab
+// cancels a job by signalling the whole group.
 func runJobCommand(ctx context.Context, env *cli.Env, command []string) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), cli.ProfileVariable+"="+env.Profile)
@@ -45,11 +46,13 @@ func runJobCommand(ctx context.Context, env *cli.Env, command []string) error {
 	cmd.Stderr = env.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = stopTimeout
+
 	err := cmd.Run()
 	exit, hasRun := errors.AsType[*exec.ExitError](err)
 	if !hasRun {
 		return err
 	}
+
 	failed := &cli.CommandFailed{Name: command[0], Code: exit.ExitCode()}
 	if status, is := exit.Sys().(syscall.WaitStatus); is && status.Signaled() {
 		failed.Code = 128 + int(status.Signal()) // as in a shell

@@ -15,10 +15,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// This file asks on a terminal for what a request lacks, for plain ssh and for pim-ssh request. An empty answer is
-// term.ErrNoChoice.
+// This file prompts for the missing parts of a request, both under plain ssh and in pim-ssh request. An empty answer
+// results in term.ErrNoChoice.
 
-// Offer is the ssh.Requester.
+// Offer lets a user who runs ssh without a grant choose a role and request it. It is an ssh.Requester.
 func Offer(ctx context.Context, c *cli.Connection, host client.Host, roles []statement.RoleName, pending *client.Request) error {
 	roles = slices.DeleteFunc(roles, func(name statement.RoleName) bool {
 		return !ssh.IsEligibleOn(c, name, host) && !ssoMayMakeEligible(c, name)
@@ -27,6 +27,7 @@ func Offer(ctx context.Context, c *cli.Connection, host client.Host, roles []sta
 	if err != nil {
 		return err
 	}
+
 	flags := requestFlags{prompts: true}
 	flags.offersEmergency = slices.ContainsFunc(roles, func(name statement.RoleName) bool { return c.Policy().Roles[name].Emergency })
 	if pending != nil {
@@ -50,6 +51,7 @@ func requestAnyRole(ctx context.Context, env *cli.Env, flags requestFlags) error
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return err
 	}
+
 	var roles []statement.RoleName
 	for name := range c.Policy().Roles {
 		if c.Policy().Eligible(c.Person(), name) || ssoMayMakeEligible(c, name) {
@@ -59,6 +61,7 @@ func requestAnyRole(ctx context.Context, env *cli.Env, flags requestFlags) error
 	if len(roles) == 0 || len(roles) > maxRoleChoices {
 		return cli.Usage("pim-ssh roles", "a role is required; you have %d to choose from", len(roles))
 	}
+
 	role, err := chooseRole(ctx, c, roles, nil)
 	if err != nil {
 		return err
@@ -66,7 +69,8 @@ func requestAnyRole(ctx context.Context, env *cli.Env, flags requestFlags) error
 	return requestRole(ctx, c, role, roleScope{}, flags)
 }
 
-// chooseRole lists emergency roles last, and never picks one for the user.
+// chooseRole asks which role to request, unless the choice is obvious. It lists emergency roles last, and never picks
+// one automatically.
 func chooseRole(ctx context.Context, c *cli.Connection, roles []statement.RoleName, pending *client.Request) (statement.RoleName, error) {
 	doc := c.Policy()
 	var ordinary, emergency []statement.RoleName
@@ -78,12 +82,14 @@ func chooseRole(ctx context.Context, c *cli.Connection, roles []statement.RoleNa
 			ordinary = append(ordinary, name)
 		}
 	}
+
 	if len(roles) == 0 {
 		return "", term.ErrNoChoice
 	}
 	if len(ordinary) == 1 && emergency == nil && pending == nil {
 		return ordinary[0], nil
 	}
+
 	roles = append(ordinary, emergency...)
 	var choices []string
 	for _, name := range roles {
@@ -98,6 +104,7 @@ func chooseRole(ctx context.Context, c *cli.Connection, roles []statement.RoleNa
 		}
 		choices = append(choices, fmt.Sprintf("%-14s  %s", name, about))
 	}
+
 	chosen, err := c.Term.Choose(ctx, "Request which role? (to cancel, press Enter)", choices)
 	return roles[chosen], err
 }
@@ -109,12 +116,14 @@ func askForDetails(ctx context.Context, c *cli.Connection, body statement.Reques
 	if role.ReasonLeast > 1 {
 		reason = fmt.Sprintf("a reason of at least %d characters", role.ReasonLeast)
 	}
+
 	for utf8.RuneCountInString(body.Reason) < max(role.ReasonLeast, 1) {
 		body.Reason, err = askFor(ctx, c, "To request %s for %s, enter %s", shortSubject(body), cli.Duration(body.Duration), reason)
 		if err != nil {
 			return body, err
 		}
 	}
+
 	for !role.TicketFits(body.Ticket) {
 		if body.Ticket, err = askFor(ctx, c, "Enter a ticket that matches %s", role.Ticket); err != nil {
 			return body, err

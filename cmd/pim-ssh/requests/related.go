@@ -15,12 +15,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// Related is a first request with all its extensions, which a user sees as one thing. Each comes after the one that it
-// extends.
+// Related is an original request with all its extensions, which users think of as one grant. Each request comes after
+// the one that it extends.
 type Related []client.Request
 
-// ReadRelated returns all that belongs together with a request, or nothing if that is only the request itself. It warns
-// of what it cannot read.
+// ReadRelated returns a request together with those that it extends or is extended by. It returns nil if there are no
+// others. Errors become warnings.
 func ReadRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) Related {
 	related, err := readRelated(ctx, c, stem)
 	if err != nil {
@@ -29,7 +29,7 @@ func ReadRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) Relat
 	return related
 }
 
-// readRelated returns what it could verify, also with an error.
+// readRelated is like ReadRelated, but returns the error, together with the requests that it could verify.
 func readRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) (Related, error) {
 	var views []api.RequestView
 	brokers, err := c.API(ctx)
@@ -39,19 +39,23 @@ func readRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) (Rela
 	if err != nil {
 		return nil, fmt.Errorf("cannot check whether %s was extended: %v", cli.ShortID(stem.Grant()), cli.Cause(err))
 	}
+
 	byStem := map[broker.Stem]api.RequestView{}
 	extends := map[broker.Stem]broker.Stem{}
 	for _, view := range views {
-		var body statement.Request // its hash is its stem, so a broker cannot link requests that are unrelated
+		// A stem is derived from the request's hash, so a broker cannot forge a link between unrelated requests.
+		var body statement.Request
 		if statement.DecodeStrict(view.Dossier.Request.Payload, &body) == nil {
 			byStem[view.Dossier.Stem()] = view
 			extends[view.Dossier.Stem()] = broker.GrantID(body.Extends).Stem()
 		}
 	}
+
 	stems := broker.Related(stem, extends)
 	if len(stems) == 1 {
 		return nil, nil
 	}
+
 	var related Related
 	for _, other := range stems {
 		view, isHeld := byStem[other]
@@ -72,7 +76,7 @@ func (all Related) where(wanted func(client.Request) bool) Related {
 	return cli.Keep(all, wanted)
 }
 
-// Open returns those that are pending, scheduled or active.
+// Open returns the requests that are pending, scheduled or active.
 func (all Related) Open(now statement.Time) Related {
 	return all.where(func(r client.Request) bool { return requestview.IsOpen(r, now) })
 }
@@ -90,15 +94,15 @@ func (all Related) hasExtensionOf(r client.Request) bool {
 	return slices.ContainsFunc(all, func(other client.Request) bool { return other.Extends == string(r.GrantID()) })
 }
 
-// firsts returns those that extend none of the others.
+// firsts returns the requests that do not extend another request in the list.
 func (all Related) firsts() Related {
 	return all.where(func(r client.Request) bool {
 		return !slices.ContainsFunc(all, func(base client.Request) bool { return r.Extends == string(base.GrantID()) })
 	})
 }
 
-// Current returns what the page of a request offers to end: the request itself while it is pending, and otherwise the
-// earliest related grant that is open.
+// Current returns the request or grant to end if the user wants to end r. That is the earliest open grant among the
+// related ones, or r itself if it is pending or no grant is open.
 func (all Related) Current(r client.Request, now statement.Time) client.Request {
 	open := all.openGrants(now)
 	if len(open) == 0 || r.State(now) == api.Pending {
@@ -116,7 +120,7 @@ func (all Related) last(now statement.Time) *client.Request {
 	return new(slices.MaxFunc(grants, func(a, b client.Request) int { return cmp.Compare(a.Grant.Until, b.Grant.Until) }))
 }
 
-// continuationJSON is the grant under which access lasts longest, if that is not the one that was asked about.
+// continuationJSON names the related grant that expires last, if it differs from the grant being shown.
 type continuationJSON struct {
 	Grant broker.GrantID `json:"grant"`
 	Until statement.Time `json:"until"`
@@ -130,7 +134,8 @@ func (all Related) continuation(of broker.Stem, now statement.Time) *continuatio
 	return &continuationJSON{last.Grant.ID, last.Grant.Until}
 }
 
-// Continues says under which other grants the access of a request continues, and until when. It has one line or none.
+// Continues returns a line that says under which related grants access continues, and until when. It returns nil if no
+// other grant lasts longer.
 func (all Related) Continues(c *cli.Connection, of broker.Stem) []string {
 	next := all.continuation(of, c.Clock())
 	if next == nil {
@@ -145,7 +150,8 @@ func (all Related) Continues(c *cli.Connection, of broker.Stem) []string {
 	return []string{fmt.Sprintf("this access continues until %s, under %s", c.Instant(next.Until), summary.Some(ids, ", "))}
 }
 
-// mayShareHost reports whether two lists of hosts have one in common. A list is empty if labels select the hosts.
+// mayShareHost reports whether two lists of hosts may overlap. An empty list means that labels select the hosts, so it
+// may overlap with any list.
 func mayShareHost(a, b []statement.HostName) bool {
 	return len(a) == 0 || len(b) == 0 || slices.ContainsFunc(a, func(host statement.HostName) bool { return slices.Contains(b, host) })
 }

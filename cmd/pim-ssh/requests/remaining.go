@@ -11,7 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// warnOfOtherGrants names and returns the grants that a revocation leaves a user on the same hosts.
+// warnOfOtherGrants warns about the grants that a user still has on the same hosts after a revocation, and returns
+// their IDs.
 func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Person, hosts []statement.HostName) (ids []broker.GrantID) {
 	ctx, cancel := context.WithTimeout(ctx, hostsTimeout)
 	defer cancel()
@@ -23,6 +24,7 @@ func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Pe
 	for _, g := range others {
 		ids = append(ids, g.ID)
 	}
+
 	for _, g := range others[:min(len(others), requestview.MaxWarnings)] {
 		c.Term.Warn("%s still has %s on %s until %s; to end it: pim-ssh revoke %s", user, g.Role,
 			cli.ShortScope(g.Hosts, g.Labels), c.Instant(g.Until), cli.ShortID(g.ID))
@@ -36,7 +38,7 @@ func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Pe
 	return ids
 }
 
-// warnOfContinuing is for an extension that was denied or withdrawn, which leaves the time that was granted before.
+// warnOfContinuing warns that denying or withdrawing an extension does not end the access that was already granted.
 func warnOfContinuing(c *cli.Connection, related Related, ended broker.Stem) {
 	for _, line := range related.Continues(c, ended) {
 		c.Term.Warn("%s; to end it now: %s", line, endHint(c, *related.last(c.Clock())))

@@ -26,7 +26,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/totp"
 )
 
-// requestFlags are those of request, extend and confirm.
+// requestFlags holds the flags of request, extend and confirm.
 type requestFlags struct {
 	duration, reason, ticket, at string
 	code                         string
@@ -37,7 +37,7 @@ type requestFlags struct {
 	offersEmergency bool // plain ssh would also offer an emergency role
 
 	cleansUp bool                 // the caller cancels the request after any error
-	filed    func(client.Request) // called in place of waiting, by a caller that collects the certificate itself
+	filed    func(client.Request) // if set, it is called instead of waiting, and the caller fetches the certificate
 }
 
 // Command is pim-ssh request.
@@ -68,6 +68,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return runRequest(cmd.Context(), env, args[0], flags)
 		},
 	}
+
 	flags.register(cmd)
 	cmd.Flags().StringVar(&flags.at, "at", "", "start at this `TIME` instead of now: 22:00 or 'sat 22:00' (local), +2h or RFC 3339")
 	return cmd
@@ -86,8 +87,8 @@ func (f *requestFlags) register(cmd *cobra.Command) {
 		"stop waiting after this `DURATION`; the request stays open (default: when it expires)")
 }
 
-// roleAndScope holds request to one argument. A second one is either a scope with a space in place of the @, or the rest
-// of a reason without quotes.
+// roleAndScope checks that request has one argument. It recognises two common causes of a second argument: a space
+// instead of the @, and a reason without quotes.
 func roleAndScope(env *cli.Env, flags *requestFlags) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		env.OpenTerminal() // cobra checks arguments before the flags have been applied
@@ -95,7 +96,7 @@ func roleAndScope(env *cli.Env, flags *requestFlags) cobra.PositionalArgs {
 			return nil
 		}
 		if len(args) == 2 && !strings.Contains(args[0], "@") {
-			state, _ := env.StateDir() // without one, no host is known
+			state, _ := env.StateDir() // on error, no host counts as known
 			mayContinueReason := flags.reason != "" && !strings.Contains(flags.reason, " ")
 			if !mayContinueReason || strings.Contains(args[1], "=") || client.HasSeenHost(state, args[1]) {
 				return cli.Usage("pim-ssh request "+strings.Join(args, "@"), "join the role and its hosts with an @")
@@ -129,7 +130,7 @@ func requestRole(ctx context.Context, c *cli.Connection, role statement.RoleName
 	return submitOrResume(ctx, c, body, flags)
 }
 
-// draftRequest makes the statement that was typed, and checks it against the role.
+// draftRequest builds an unsigned request from the user's input, and checks it against the role's limits.
 func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope,
 	flags requestFlags) (statement.Request, error) {
 	if err := checkNotAnAccount(ctx, c, role, where); err != nil {
@@ -144,6 +145,7 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 	if c.Policy().Roles[role].Admin != "" {
 		return draftAdminRequest(ctx, c, role, where, flags)
 	}
+
 	enrolled, err := c.FindHosts(ctx, where.filter(c.Policy().Roles[role]))
 	if err != nil {
 		return statement.Request{}, err
@@ -161,6 +163,7 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 	if err := checkHostNames(ctx, c, where, enrolled.Hosts); err != nil {
 		return statement.Request{}, err
 	}
+
 	body, err := newRequest(c, flags, role, nil)
 	if err != nil {
 		return statement.Request{}, err
@@ -184,7 +187,7 @@ func finishDraft(ctx context.Context, c *cli.Connection, body statement.Request,
 	return body, checkLimits(c, body, hosts)
 }
 
-// newRequest drafts the statement. It has no key yet.
+// newRequest builds an unsigned request from the flags. submitRequest adds the grant's key later.
 func newRequest(c *cli.Connection, flags requestFlags, role statement.RoleName,
 	hosts []statement.HostName) (statement.Request, error) {
 	body, err := c.NewRequest(role, hosts...)
@@ -201,6 +204,7 @@ func newRequest(c *cli.Connection, flags requestFlags, role statement.RoleName,
 	if flags.at != "" {
 		body.At, err = cli.ParseTime(flags.at, c.Now())
 	}
+
 	local := body.At.Std().In(c.Now().Location()).Format(cli.UTCLayout)
 	if _, other := time.Parse(cli.UTCLayout, flags.at); other == nil && local != body.At.Std().Format(cli.UTCLayout) {
 		c.Term.Warn("warning: a date with a time is read as UTC, which is %s here; for local time, write it like 'sat 22:00'", local)
@@ -208,11 +212,13 @@ func newRequest(c *cli.Connection, flags requestFlags, role statement.RoleName,
 	return body, err
 }
 
-// submitOrResume files a request, unless one of the person's for the same is pending.
+// submitOrResume submits a request. If the user already has an identical pending request, it waits for that one
+// instead.
 func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Request, flags requestFlags) error {
 	if same, _ := findPending(ctx, c, body); same != nil {
 		return resume(ctx, c, *same, flags)
 	}
+
 	if err := checkBudget(ctx, c, body); err != nil {
 		return err
 	}
@@ -221,11 +227,12 @@ func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Reque
 		return err
 	}
 	WarnOfEligibilityEnd(c, body.Role)
+
 	err = submitRequest(ctx, c, body, flags)
 	if broker.KindOf(err) != broker.Conflict {
 		return err
 	}
-	if same, _ := findPending(ctx, c, body); same != nil { // filed meanwhile, from another terminal
+	if same, _ := findPending(ctx, c, body); same != nil { // submitted in the meantime from another terminal
 		return resume(ctx, c, *same, flags)
 	}
 	return err
@@ -239,6 +246,7 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if body.Code, err = totp.ForRequest(ctx, c, flags.code, body); err != nil {
 		return err
 	}
+
 	var private crypto.Signer
 	if body.Admin == "" {
 		var key statement.Key
@@ -247,25 +255,29 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 		}
 		body.Keys = []statement.Key{key}
 	}
+
 	filing := ctx
-	if flags.cleansUp && ctx.Err() == nil { // an abandoned submission could arrive after the clean-up
+	// Let the submission finish even if ctx is cancelled. Otherwise it could reach the brokers after the caller has
+	// cleaned up.
+	if flags.cleansUp && ctx.Err() == nil {
 		filing = context.WithoutCancel(ctx)
 	}
 	r, err := c.Request(filing, body)
 	if err != nil {
 		return err
 	}
-	if r.At != 0 && c.JSON() { // only the brokers know whether it expires with its window
+	if r.At != 0 && c.JSON() { // Only the brokers know whether a scheduled request expires with its window.
 		if filed, err := c.Find(ctx, string(r.ID())); err == nil {
 			r.Expires = filed.Expires
 		}
 	}
+
 	if err := printRequest(c, r); err != nil {
 		return err
 	}
 	printOwnAccountNotes(c, r)
 	hosts.PrintUnready(ctx, c, r.ID())
-	if r.Extends == "" && r.Admin == "" && !flags.cleansUp { // the other grants of a pipeline belong to other jobs
+	if r.Extends == "" && r.Admin == "" && !flags.cleansUp { // a workload identity's other grants belong to other jobs
 		warnOfRunningGrant(ctx, c, r)
 	}
 	return awaitGrant(ctx, c, r, private, flags, timeout)
@@ -279,8 +291,8 @@ func (f requestFlags) longestWait(most statement.Seconds) (time.Duration, error)
 	return min(d, most).Std(), err
 }
 
-// findPending finds the person's own pending request for the same. Another start, length or reason is another request:
-// approvers have to see it.
+// findPending returns the user's identical pending request, if any. A different start, duration or reason makes it a
+// new request, because approvers have to see that.
 func findPending(ctx context.Context, c *cli.Connection, body statement.Request) (*client.Request, error) {
 	return ssh.FindPending(ctx, c, func(r client.Request) bool { return requestsTheSame(r.Request, body) })
 }
@@ -301,6 +313,7 @@ func resume(ctx context.Context, c *cli.Connection, r client.Request, flags requ
 	if err := printRequest(c, r); err != nil {
 		return err
 	}
+
 	private, err := c.Grants.SavedKey(r.Dossier.Stem())
 	if err != nil {
 		return err
@@ -317,6 +330,7 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	} else if !c.Term.Short() || !c.Term.ShortResults() || c.Quiet {
 		c.Term.Result("%s", r.ID())
 	}
+
 	if c.Term.Short() {
 		line := fmt.Sprintf("%s: requested %s for %s", cli.ShortID(r.ID()), shortSubject(r.Request), cli.Duration(r.Duration))
 		if len(r.Needs) > 0 {
@@ -325,6 +339,7 @@ func printRequest(c *cli.Connection, r client.Request) error {
 		c.Term.Info("%s", line)
 	}
 	c.Term.Detail("%s on %s for %s", r.Role, cli.Scope(r.Hosts, r.Labels), cli.Duration(r.Duration))
+
 	if recorded := policyfile.Recorded(r.Under.Roles[r.Role].Record); recorded != "" {
 		c.Term.Info("%s", recorded)
 	}
@@ -334,7 +349,8 @@ func printRequest(c *cli.Connection, r client.Request) error {
 			c.Term.Info("it expires unless it is approved by %s", c.Time(r.Expires))
 		}
 	}
-	isPlainSSH := c.Command == "match" // its user may know no command of ours
+
+	isPlainSSH := c.Command == "match" // a user of plain ssh may not know any pim-ssh command
 	if len(r.Needs) > 0 && (isPlainSSH || !c.Term.Short()) {
 		c.Term.Info("to approve it, an approver runs:\n  pim-ssh approve %s", cli.ShortID(r.ID()))
 	}
@@ -344,15 +360,16 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	return nil
 }
 
-// awaitGrant waits for the decision, unless told not to, and puts the certificate where ssh finds it. The private key
-// is that of the request; nil: it is not on this machine.
+// awaitGrant waits for the decision, unless the flags say not to, and puts the certificate where ssh finds it. private
+// is the request's key, or nil if that is not on this machine.
 func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, private crypto.Signer, flags requestFlags,
 	timeout time.Duration) error {
 	if flags.filed != nil {
 		flags.filed(r)
 		return saveKey(c, r, private)
 	}
-	if len(r.Needs) > 0 && term.IsTerminal(c.Stderr) { // a script would only pay for the read
+
+	if len(r.Needs) > 0 && term.IsTerminal(c.Stderr) { // spare scripts this extra query
 		if shown, err := c.Find(ctx, string(r.ID())); err == nil && shown.View.ApproversBlocked {
 			c.Term.Warn("warning: too many approvers are blocked to approve this%s; ask a steward (%s)", cli.Unverified,
 				cli.List(c.Policy().Stewards.People))
@@ -365,12 +382,13 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	if flags.offersEmergency && len(r.Needs) > 0 {
 		c.Term.Info("if nobody answers, press Ctrl-C and run ssh again to choose the emergency role")
 	}
+
 	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{Request: r.ID()})
 	defer cancel()
 	printed := 0
 	granted, err := c.Wait(waiting, r, func(r client.Request) { printed = printApprovals(c, r, printed) })
 	if err != nil {
-		switch broker.KindOf(err) { // the request is over
+		switch broker.KindOf(err) { // these kinds mean that the request is over, so suggest a new one
 		case broker.Denied, broker.Conflict, broker.Expired:
 			err = cli.WithHint(err, requestCommandLine(r))
 		}
@@ -379,9 +397,11 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		}
 		return errors.Join(err, saveKeyIfOpen(c, err, r, private))
 	}
+
 	if granted.Admin != "" {
 		return printAdminGrant(c, granted)
 	}
+
 	var where string
 	if private == nil {
 		_, where, err = ssh.Collect(ctx, c, granted)
@@ -394,14 +414,15 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	return printGrant(c, granted, where)
 }
 
-// saveKeyIfOpen saves the key when the wait ended and the request did not, and says how to go on.
+// saveKeyIfOpen handles a wait that stopped while the request is still open. It saves the key for later, and tells the
+// user how to continue.
 func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private crypto.Signer) error {
 	var late *cli.TimedOut
 	if !errors.As(reason, &late) && !errors.Is(reason, cli.ErrInterrupted) &&
 		broker.KindOf(reason) != broker.Unavailable {
 		return nil
 	}
-	if c.Stdout != nil { // under ssh, the line would follow the shell's next prompt
+	if c.Stdout != nil { // under plain ssh, the warning would appear after the shell's next prompt
 		warnStillOpen(c, r)
 	}
 	return saveKey(c, r, private)
@@ -418,7 +439,7 @@ func saveKey(c *cli.Connection, r client.Request, private crypto.Signer) error {
 	return c.Grants.SaveKey(r.Dossier.Stem(), private)
 }
 
-// printApprovals prints the approvals after the first so many, and returns how many there are.
+// printApprovals prints the decisions that have not been printed yet, and returns the new value for printed.
 func printApprovals(c *cli.Connection, r client.Request, printed int) int {
 	for _, d := range r.Decisions[min(printed, len(r.Decisions)):] {
 		if d.Unverified != nil {
@@ -451,14 +472,16 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	}
 	c.Term.Detail("granted %s until %s; certificate in: %s", r.Grant.ID, grantEnd(c, r), where)
 	printGrantTerms(c, r)
-	granted := c.Grants.HostsOf(*r.Grant) // they were fetched with the certificate
+	granted := c.Grants.HostsOf(*r.Grant) // the hosts were saved when the certificate was fetched
 	if len(r.Grant.Hosts) == 0 {
 		c.Term.Info("the grant covers %s with %s now, and any that enrol later", cli.Count(len(granted), "host"),
 			cli.Scope(nil, r.Labels))
 	}
+
 	if c.JSON() {
 		return c.Term.JSON(newGrantJSON(r, c.Clock()))
 	}
+
 	logins := ssh.LoginCommands(c.Env, *r.Grant, granted)
 	if c.Term.ShortResults() {
 		logins = logins[:min(len(logins), 1)]
@@ -466,6 +489,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	for _, line := range logins {
 		c.Term.Bytes([]byte(line + "\n")) // Result would double the backslash of CORP\alice
 	}
+
 	switch {
 	case ssh.IsSetUp(c.Env):
 	case where == keys.InAgent:
@@ -477,7 +501,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	return nil
 }
 
-// grantEnd shows the time that is left only for a grant that has started.
+// grantEnd formats a grant's end time. It includes the time left only if the grant has started.
 func grantEnd(c *cli.Connection, r client.Request) string {
 	if r.Grant.From > c.Clock() {
 		return c.Instant(r.Grant.Until)
@@ -502,7 +526,7 @@ func printGrantTerms(c *cli.Connection, r client.Request) {
 	}
 }
 
-// requestCommandLine is the command that asks for the same again.
+// requestCommandLine returns the command that requests the same access again.
 func requestCommandLine(r client.Request) string {
 	return fmt.Sprintf("pim-ssh request %s --for %s --why …", cli.RoleAndScope(r.Role, r.Hosts, r.Labels), cli.Duration(r.Duration))
 }

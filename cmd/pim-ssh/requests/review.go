@@ -45,11 +45,12 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 		Args:              cli.SomeArgs("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, openReviews),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !env.MayAsk() { // a usage error comes before any other
+			if !env.MayAsk() { // report a missing --why before any connection error
 				if _, err := env.AskWhy(cmd.Context(), why, "pim-ssh access review "+args[0]); err != nil {
 					return err
 				}
 			}
+
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -86,14 +87,15 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why string) error {
 	return SignReview(ctx, c, stem, why)
 }
 
-// ReviewCard shows a grant with what was done under it. Without the signed request, it warns, and shows the rest.
+// ReviewCard returns a card with a grant and its activity. If the signed request is unavailable, it warns and includes
+// what it can.
 func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.Card, error) {
 	if r, err := c.Find(ctx, string(stem.Grant())); err == nil {
 		activity := hosts.ReadActivity(ctx, c, reader.NewReports(c.Client).Of(r))
 		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, activity)), nil
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %[1]s", stem.Grant())
-	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // no later try would differ
+	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // the provider's key is gone for good
 		c.Term.Warn("%s; see the audit log: pim-ssh audit show %s", err, stem.Grant())
 		if u, found := reader.FindUnverified(ctx, c.Client, string(stem), err); found {
 			card, _ := unverifiedDetails(ctx, c, u)
@@ -102,11 +104,12 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 	} else {
 		return term.Card{}, err
 	}
+
 	activity := hosts.ReadActivity(ctx, c, reader.NewReports(c.Client).OfID(stem.Grant()))
 	return term.Card{Title: "grant " + string(stem.Grant()), Fields: hosts.ActivityFields(c, activity)}, nil
 }
 
-// SignReview signs what the person found about a grant.
+// SignReview signs and submits the user's review of a grant.
 func SignReview(ctx context.Context, c *cli.Connection, stem broker.Stem, why string) error {
 	head, err := c.Head(statement.KindReview, client.FilingLife)
 	if err != nil {
@@ -124,7 +127,8 @@ func SignReview(ctx context.Context, c *cli.Connection, stem broker.Stem, why st
 	return nil
 }
 
-// showOpenReview shows what was done under an emergency grant that brokers hold for its review alone.
+// showOpenReview shows the activity of an ended emergency grant that brokers remember only because it awaits review. If
+// id matches no such grant, it returns missing.
 func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing error) error {
 	found, err := reviewsNamed(ctx, c, id)
 	if err != nil || len(found) != 1 {
@@ -140,7 +144,7 @@ func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing e
 	return nil
 }
 
-// openReviews returns the emergency grants whose review the person may close, for completion.
+// openReviews returns the emergency grants that the user may review, for shell completion.
 func openReviews(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	open, err := cli.Read(ctx, c, (*api.Client).Reviews)
 	var found []client.Request
@@ -152,8 +156,8 @@ func openReviews(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 	return found, err
 }
 
-// findReview finds the one open review that an id or its first characters name. Brokers remember it for longer than the
-// grant.
+// findReview resolves an ID or ID prefix among the open reviews, which brokers keep for longer than the grants
+// themselves.
 func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem, error) {
 	if err := client.CheckID(id); err != nil {
 		return "", err
@@ -162,10 +166,11 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 	if err != nil {
 		return "", err
 	}
+
 	switch len(found) {
 	case 0:
 		if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
-			return stem, nil // brokers refuse it with a reason
+			return stem, nil // let the brokers explain why it cannot be reviewed
 		}
 		missing := cli.Missing("pim-ssh inbox", "%s is not waiting for your review", id)
 		return "", cmp.Or(c.RequireAdmin(missing, statement.Auditor), error(missing))

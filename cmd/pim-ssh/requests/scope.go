@@ -18,8 +18,8 @@ const scopeHint = "write ROLE@HOST, ROLE@HOST,HOST, ROLE@LABEL=VALUE, or 'ROLE@*
 // allHosts is the scope that names every host of a role. A word such as "all" could be the name of a host.
 const allHosts = "*"
 
-// roleScope is the part after the @: host names, labels of which a host must carry all, or allHosts. It is empty when
-// nothing was typed.
+// roleScope is the SCOPE in ROLE@SCOPE: host names, labels that a host must all have, or allHosts. It is empty if no
+// scope was given.
 type roleScope struct {
 	Names  []statement.HostName
 	Labels map[string]string
@@ -56,12 +56,14 @@ func parseHosts(text string) (roleScope, error) {
 			s.Labels[label] = value
 			continue
 		}
+
 		name, err := statement.ParseHostName(part)
 		if err != nil {
 			return roleScope{}, cli.Usage(scopeHint, "%v", err)
 		}
 		s.Names = append(s.Names, name)
 	}
+
 	if len(s.Names) > 0 && len(s.Labels) > 0 {
 		return roleScope{}, cli.Usage(scopeHint, "scope %q mixes hosts and labels", text)
 	}
@@ -71,7 +73,8 @@ func parseHosts(text string) (roleScope, error) {
 	return s, nil
 }
 
-// filter selects the hosts that it takes to draft a request for the scope, or to say what is wrong with it.
+// filter returns which hosts to fetch in order to build a request for the scope, or to explain why the scope is
+// invalid.
 func (s roleScope) filter(role policy.Role) api.HostFilter {
 	if len(s.Names) > 0 {
 		return api.HostsNamed(s.Names...)
@@ -83,8 +86,9 @@ func (s roleScope) filter(role policy.Role) api.HostFilter {
 	return filter.Within(role.Hosts)
 }
 
-// Expand turns a scope into the names of hosts that the role reaches, sorted. Without a scope the role must reach
-// exactly one host, so that leaving it out never means all. It never returns a part of a list that was cut.
+// Expand returns the sorted names of the role's hosts that the scope selects. An empty scope is valid only if the role
+// has exactly one host, so that omitting it never means all hosts. If the list of found hosts was truncated, it fails
+// rather than return a subset.
 func (s roleScope) Expand(name statement.RoleName, role policy.Role, found client.FoundHosts) ([]statement.HostName, error) {
 	reached := requestview.Reached(role, found.Hosts)
 	total := len(reached) + found.Omitted
@@ -146,7 +150,8 @@ func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName
 	return chosen, nil
 }
 
-// warnOfUnmatchedLabels does not refuse: the hosts may be about to enrol.
+// warnOfUnmatchedLabels warns if no host has the requested labels. That is not an error, because such hosts may be
+// about to enrol.
 func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, found client.FoundHosts) {
 	if len(r.Labels) > 0 && len(found.Hosts)+found.Omitted == 0 {
 		c.Term.Warn("no host of role %s currently has %s; unless you expect one to enrol, check the spelling with: "+

@@ -59,8 +59,9 @@ type details struct {
 	whyRevoked   string
 }
 
-// readDetails warns where brokers contradict the signed statements, or reports are missing. Without verifyHosts, it
-// leaves the end of a grant on many hosts unverified.
+// readDetails fetches the activity and end state of a request's grant. It warns if brokers contradict the signed
+// statements, or reports are missing. For a grant on many hosts, it verifies their confirmations of the end only if
+// verifyHosts is set.
 func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verifyHosts bool) details {
 	state := r.State(c.Clock())
 	if r.AwaitsBroker {
@@ -73,6 +74,7 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 	if r.Grant == nil {
 		return details{Request: r}
 	}
+
 	r = withEnd(ctx, c, r)
 	warnOfHiddenActivity(c, r)
 	d := details{Request: r, reports: reader.NewReports(c.Client).Of(r), whyRevoked: whyRevoked(ctx, c, r)}
@@ -82,6 +84,7 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 		defer progress.Done()
 		d.reports.ShowProgress(progress)
 	}
+
 	if verifyHosts {
 		d.confirmation = requestview.ConfirmationOf(ctx, c, r, d.reports)
 	} else {
@@ -90,11 +93,13 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 	if isLarge && !verifyHosts {
 		d.reports.SkipEnds()
 	}
+
 	d.activity = hosts.ReadActivity(ctx, c, d.reports)
 	return d
 }
 
-// withRelatedEnd shows an unconfirmed end of an extension on the expired grant too, because the sessions are listed there.
+// withRelatedEnd adds a warning to an expired grant if hosts have not confirmed the end of its extension. The sessions
+// that may still run are listed under the expired grant.
 func (d details) withRelatedEnd(ctx context.Context, c *cli.Connection, related Related) details {
 	for _, r := range related.unexpired(c.Clock()) {
 		if d.confirmation.Warning != "" || requestview.IsOpen(d.Request, c.Clock()) || r.Grant.Ended == nil || r.Hash == d.Hash {
@@ -108,18 +113,20 @@ func (d details) withRelatedEnd(ctx context.Context, c *cli.Connection, related 
 	return d
 }
 
-// printInFull prints a request with all that belongs to it. JSON is that of the grant when the id was a grant's.
+// printInFull prints all details of a request. With --json, it prints the grant instead if id is a grant's ID.
 func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string, verifyHosts bool) error {
 	now := c.Clock()
 	d := readDetails(ctx, c, r, verifyHosts || c.JSON())
 	before, unknown := earlierOf(ctx, c, r)
 	related := ReadRelated(ctx, c, r.Dossier.Stem())
 	d = d.withRelatedEnd(ctx, c, related)
+
 	switch {
 	case !c.JSON():
 		card := d.card(ctx, c).With(earlier.Fields(before, unknown))
 		continues := term.Field{Label: "note", Lines: related.Continues(c, r.Dossier.Stem()), Tone: term.Waiting}
-		card.Fields = slices.Insert(card.Fields, 1, continues) // right below the summary, which may say "had"
+		// Put the note right below the summary, which may describe the access as over.
+		card.Fields = slices.Insert(card.Fields, 1, continues)
 		c.Term.Card(card)
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
@@ -132,6 +139,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		out.Revocation = newRevocationJSON(d.confirmation)
 		return c.Term.JSON(out)
 	}
+
 	out := newRequestJSON(r, now)
 	unverified := requestview.NewUnverifiedJSON(r)
 	out.Activity = hosts.ActivityIn(d.activity)
@@ -173,7 +181,8 @@ func endedOn(ctx context.Context, c *cli.Connection, reports *reader.GrantReport
 	return ends
 }
 
-// whyRevoked returns why a grant was revoked, as brokers say; "" if it was not, or if they are too old to tell.
+// whyRevoked returns the unverified reason for a revocation. It returns "" if the grant was not revoked, or the brokers
+// are too old to report reasons.
 func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string {
 	if r.Grant == nil || r.Grant.Phase(c.Clock()) != broker.PhaseRevoked {
 		return ""
@@ -189,8 +198,8 @@ func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string
 	return revocation.Why
 }
 
-// withEnd adds who ended a grant. Only brokers know that: an end travels without its statement. It adds nothing
-// if the grant continues, or no broker answers.
+// withEnd adds who ended a grant. That is unverified, because the grant proof does not include the signed End
+// statement. It adds nothing if the grant is still open, or no broker answers.
 func withEnd(ctx context.Context, c *cli.Connection, r client.Request) client.Request {
 	if r.Grant.Ended == nil && r.Grant.Phase(c.Clock()) != broker.PhaseLapsed {
 		return r

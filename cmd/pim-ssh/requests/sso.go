@@ -14,10 +14,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// This file makes sure, before anything is signed, that a request or an approval has the sign-in that it needs.
+// This file makes sure, before anything is signed, that the user has the SSO session that a request or approval needs.
 
-// signInToBeEligible signs in somebody who can ask for a role only that way. It goes by the role's demands from the
-// start, so that they go to the browser once.
+// signInToBeEligible runs an SSO login if the user cannot request the role without one. That login already meets the
+// role's requirements, so that the user visits the browser only once.
 func signInToBeEligible(ctx context.Context, c *cli.Connection, name statement.RoleName, flags requestFlags) error {
 	_, known := c.Policy().Roles[name]
 	if !known {
@@ -48,7 +48,7 @@ func ssoMayMakeEligible(c *cli.Connection, name statement.RoleName) bool {
 
 func needsSignIn(err error) bool { return errors.As(err, new(*client.SignInError)) }
 
-// signInToAsk returns the request as it has to be signed after whatever sign-in it needed.
+// signInToAsk runs an SSO login if the request needs one. After a login, it returns the request with an updated header.
 func signInToAsk(ctx context.Context, c *cli.Connection, body statement.Request) (statement.Request, error) {
 	before, _ := c.LastSignIn()
 	err := signInFor(ctx, c, body, true, func() (*policy.SignIn, error) { return c.SignInToAsk(body) })
@@ -61,7 +61,8 @@ func signInToAsk(ctx context.Context, c *cli.Connection, body statement.Request)
 	return body, CheckEligible(c, body.Role)
 }
 
-// dateAnew gives a draft the present time. Brokers refuse a statement that is as old as a person may take to answer.
+// dateAnew updates a draft's timestamps to the current time. Call it after waiting for the user, because brokers refuse
+// a statement that is too old.
 func dateAnew(c *cli.Connection, body statement.Request) (_ statement.Request, err error) {
 	asked := body.Created
 	if body.Head, err = c.Head(statement.KindRequest, client.FilingLife); err != nil {
@@ -76,7 +77,7 @@ func dateAnew(c *cli.Connection, body statement.Request) (_ statement.Request, e
 	return body, nil
 }
 
-// signInToDecide is signInToAsk for a decision.
+// signInToDecide runs an SSO login if the decision needs one.
 func signInToDecide(ctx context.Context, c *cli.Connection, r client.Request, decision statement.Decision, yes bool) error {
 	window := r.Request
 	if decision.Duration > 0 {
@@ -89,10 +90,11 @@ func signInToDecide(ctx context.Context, c *cli.Connection, r client.Request, de
 	return signInFor(ctx, c, window, !yes, func() (*policy.SignIn, error) { return c.SignInToDecide(r, decision.Verdict) })
 }
 
-// worthSigningIn is how much later a new sign-in has to end before it is suggested.
+// worthSigningIn is the minimum time that a new SSO login must gain before it is suggested.
 const worthSigningIn statement.Seconds = 5 * 60
 
-// signInFor signs in if restsOn says so, and warns if the sign-in would cut the request's window short.
+// signInFor runs an SSO login if restsOn, which returns the session that a statement depends on, fails for lack of one.
+// If the session would expire before the grant does, it warns and offers a new login.
 func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayAsk bool,
 	restsOn func() (*policy.SignIn, error)) error {
 	var s *policy.SignIn
@@ -100,21 +102,25 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 	if err := c.WithSignIn(ctx, check); err != nil || s == nil {
 		return err
 	}
+
 	now := c.Clock()
 	from := max(now, r.At)
 	if from.Add(r.Duration) <= s.Until {
 		return nil
 	}
+
 	c.Term.Warn("the grant will be shortened: the SSO session of %s expires at %s, so it can last at most %s instead of %s", s.Person,
 		c.Instant(s.Until), cli.RoughDuration(s.Until.Sub(from)), cli.Duration(r.Duration))
 	if s.Machine || now.Sub(s.At) < worthSigningIn {
 		return nil
 	}
+
 	need := client.SignInNeed{Issuer: s.Issuer, Fresh: true, SecondFactor: s.SecondFactor, Left: from.Sub(now) + r.Duration}
 	if !mayAsk || !c.MaySignIn() {
 		c.Term.Warn("for a longer grant, first run: %s", c.LoginCommand(need))
 		return nil
 	}
+
 	answer, err := c.Term.Ask(ctx, "log in with SSO again to get a longer grant? [y/N]")
 	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(answer)) {
 		return context.Cause(ctx)
@@ -125,8 +131,8 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 	return signInFor(ctx, c, r, false, restsOn)
 }
 
-// groupsHint adds to a hint what somebody types who is in one of the directory groups among the names. A token has the
-// groups of the moment when it was made.
+// groupsHint appends a suggestion to log in again if names includes SSO groups. A token lists only the groups that the
+// user was in when it was issued.
 func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	groups := policy.DirectoryGroups(names)
 	if s := c.SignedIn(); len(groups) == 0 || (s != nil && s.Machine) {
@@ -141,7 +147,8 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	return fmt.Sprintf("%s; if you are now a member of %s, run: %s", hint, which, c.LoginCommand(again))
 }
 
-// checkInboxSession fails if a listed user's inbox lacks what waits for their groups.
+// checkInboxSession returns an error if a listed user's SSO session has expired, so that their inbox lacks the requests
+// that their SSO groups can approve.
 func checkInboxSession(c *cli.Connection) error {
 	s := c.SignedIn()
 	if s == nil || c.Clock() < s.Until || !c.SignsByListedKey() {

@@ -38,6 +38,7 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 			if history && len(args) > 0 {
 				return cli.Usage("pim-ssh status --history", "--history lists all your requests, and takes no ID")
 			}
+
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -52,17 +53,19 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 			return listStatus(cmd.Context(), c, all)
 		},
 	}
+
 	cmd.Flags().BoolVar(&all, "all", false, "include requests and grants that ended in the last hour")
 	cmd.Flags().BoolVar(&history, "history", false, "list your requests of the last 90 days, with the approvers' answers")
 	return cmd
 }
 
-// listStatus lists the person's own requests and grants.
+// listStatus lists the user's own requests and grants.
 func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	if err != nil {
 		return err
 	}
+
 	now := c.Clock()
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	verified := VerifiedRequests(ctx, c, views)
@@ -70,10 +73,12 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	for _, r := range own {
 		CollectIfReady(ctx, c, r)
 	}
+
 	shown := own
 	if !all {
 		shown = own.Open(now)
 	}
+
 	grants := own.openGrants(now)
 	var granted []statement.HostName
 	for _, r := range grants {
@@ -87,6 +92,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	if err := errors.Join(c.Grants.RemoveEnded(ctx), c.Grants.LinkLogins()); err != nil {
 		c.Term.Warn("cannot update the key files ACCOUNT@HOST: %s", err)
 	}
+
 	reports := reader.NewReports(c.Client)
 	ends, unlisted := unconfirmedEnds(ctx, c, reports, own)
 	defer func() {
@@ -94,6 +100,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 			c.Term.Warn("%s", warning)
 		}
 	}()
+
 	entered := hosts.EntriesOrWarn(ctx, c)
 	if c.JSON() {
 		if err := printStatusJSON(ctx, c, reports, shown, entered); err != nil {
@@ -101,6 +108,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		}
 		return printUnconfirmedJSON(ctx, c, reports, ends, shown)
 	}
+
 	defer hosts.WarnOfEntries(c, entered)
 	if len(shown) == 0 {
 		if len(verified) == len(views) {
@@ -112,6 +120,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		}
 		return nil
 	}
+
 	rows := make([][]term.Cell, len(shown))
 	for i, r := range shown {
 		rows[i] = statusRow(c, r)
@@ -124,7 +133,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	return nil
 }
 
-// VerifiedRequests returns the requests of a list that verify, and warns of the others.
+// VerifiedRequests returns the requests that pass verification, and warns about the others.
 func VerifiedRequests(ctx context.Context, c *cli.Connection, views []api.RequestView) []client.Request {
 	var all []client.Request
 	for _, view := range views {
@@ -161,7 +170,8 @@ func roleCell(r client.Request) term.Cell {
 	return term.Cell{Text: string(r.Role), Tone: requestview.RoleTone(r.Under.Roles[r.Role])}
 }
 
-// untilCell is when a request or grant expires. A terminal never shows time as left if it can no longer be used.
+// untilCell returns the UNTIL column for a request or grant. On a terminal, it never shows time remaining for one that
+// has ended.
 func untilCell(c *cli.Connection, r client.Request) term.Cell {
 	g := r.Grant
 	state := r.State(c.Clock())
@@ -188,6 +198,7 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, reports *reader.Rep
 		if r.Grant == nil {
 			continue
 		}
+
 		r = withEnd(ctx, c, r)
 		grant := newGrantJSON(r, now)
 		reported := reports.Of(r)
@@ -197,6 +208,7 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, reports *reader.Rep
 			return err
 		}
 	}
+
 	for _, e := range entered {
 		if err := c.Term.JSON(e.JSON()); err != nil {
 			return err
@@ -205,8 +217,8 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, reports *reader.Rep
 	return nil
 }
 
-// CollectIfReady collects the certificate of a grant for which an earlier `request` did not wait: its key is still in
-// the runtime directory. It removes the key of a request or grant that is over.
+// CollectIfReady fetches the certificate of a grant that was approved after `request` stopped waiting, using the key
+// saved in the runtime directory. If the request or grant has ended, it deletes that key instead.
 func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 	if !requestview.IsOpen(r, c.Clock()) {
 		if !c.Grants.HasFiles(r.Dossier.Stem()) {
@@ -217,6 +229,7 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 		}
 		return
 	}
+
 	private, err := c.Grants.SavedKey(r.Dossier.Stem())
 	if err != nil || private == nil || r.Grant == nil {
 		return
@@ -224,6 +237,7 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 	if certificate, _ := c.Grants.Certificate(*r.Grant); certificate != nil {
 		return
 	}
+
 	if granted, err := c.Grant(ctx, string(r.GrantID())); err == nil {
 		if _, where, err := ssh.CollectFor(ctx, c, granted, private); err == nil {
 			c.Term.Detail("%s is granted; certificate in: %s", currentID(r), where)
@@ -242,6 +256,7 @@ func showStatus(ctx context.Context, c *cli.Connection, id string) error {
 	if err != nil {
 		return showIfUnverified(ctx, c, id, err)
 	}
+
 	if c.Owns(r) {
 		CollectIfReady(ctx, c, r)
 	}

@@ -13,24 +13,27 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// unconfirmedJSON is the line that status prints for a grant that it does not list, and whose end is unconfirmed. It has
-// none of a grant's own fields, so that no script takes it for access.
+// unconfirmedJSON is the line that status prints for an otherwise unlisted grant whose end some host has not confirmed.
+// It has none of grantJSON's identifying fields, so that no script mistakes it for access.
 type unconfirmedJSON struct {
 	Grant      broker.GrantID  `json:"ended_grant"`
 	Revocation *revocationJSON `json:"revocation"`
 }
 
-// unconfirmedEnds returns the ends that the broker lists as unconfirmed. Before them come those of the user's own latest
-// grants that it leaves out, although a host has not signed a report of the end.
+// unconfirmedEnds returns the grants that ended early but that some host has not confirmed as ended. Besides taking the
+// broker's list, it checks the hosts' signed reports for the user's own latest grants. Any that the broker omitted come
+// first.
 func unconfirmedEnds(ctx context.Context, c *cli.Connection, reports *reader.Reports, own []client.Request) ([]api.EarlyEnd, error) {
 	listed, err := requestview.ListUnconfirmed(ctx, c)
-	if errors.Is(err, reader.ErrEndsNotListed) { // the user's own are all checked below
+	if errors.Is(err, reader.ErrEndsNotListed) { // not fatal: the user's own grants are still checked below
 		err = nil
 	}
+
 	toCheck := slices.DeleteFunc(slices.Clone(own), func(r client.Request) bool {
 		return r.Grant == nil || r.Grant.Ended == nil || c.Clock() >= r.Grant.Until ||
 			slices.ContainsFunc(listed, func(end api.EarlyEnd) bool { return end.Grant == r.Grant.ID })
 	})
+
 	var omitted []api.EarlyEnd
 	for _, r := range toCheck[:min(len(toCheck), requestview.MaxWarnings)] {
 		if n := requestview.ConfirmationOf(ctx, c, r, reports.Of(r)); n.End != nil && !n.End.IsSettled() {
@@ -40,13 +43,14 @@ func unconfirmedEnds(ctx context.Context, c *cli.Connection, reports *reader.Rep
 	return append(omitted, listed...), err
 }
 
-// printUnconfirmedJSON prints a line for each end, unless its grant is among those that were printed.
+// printUnconfirmedJSON prints a line for each unconfirmed end whose grant is not in printed.
 func printUnconfirmedJSON(ctx context.Context, c *cli.Connection, reports *reader.Reports, ends []api.EarlyEnd,
 	printed []client.Request) error {
 	for _, end := range ends {
 		if slices.ContainsFunc(printed, func(r client.Request) bool { return r.GrantID() == end.Grant }) {
 			continue
 		}
+
 		out := unconfirmedJSON{end.Grant, &revocationJSON{State: endUnknown, Until: end.Until}}
 		if r, err := c.Grant(ctx, string(end.Grant)); err == nil {
 			if n := requestview.ConfirmationOf(ctx, c, r, reports.Of(r)); n.End != nil {

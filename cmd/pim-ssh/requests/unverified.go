@@ -14,7 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// unverifiedJSON is what show prints for an unverified grant. It has no id or phase, so that no script takes it for access.
+// unverifiedJSON is what show prints for an unverified grant. It has no top-level id or phase, so that no script
+// mistakes it for access.
 type unverifiedJSON struct {
 	Grant      broker.GrantID   `json:"unverified_grant"`
 	State      string           `json:"state"`
@@ -33,13 +34,14 @@ type claimedGrantJSON struct {
 	Phase  broker.Phase         `json:"phase"`
 }
 
-// showIfUnverified shows a grant that Find refused for lack of an identity provider's key. It always returns an
-// error, because a script must not take a grant that brokers could have made up for access.
+// showIfUnverified shows a grant that Find refused because an identity provider's key is unavailable. It always returns
+// an error, so that scripts do not rely on a grant that the brokers could have forged.
 func showIfUnverified(ctx context.Context, c *cli.Connection, id string, refusal error) error {
 	u, found := reader.FindUnverified(ctx, c.Client, id, refusal)
 	if !found {
 		return refusal
 	}
+
 	refusal = broker.Refusef(broker.KindOf(refusal), "if you do not recognise it: pim-ssh revoke "+cli.ShortID(u.Stem.Grant()),
 		"%s is unverified", cli.ShortID(u.Stem.Grant()))
 	if !c.JSON() {
@@ -47,6 +49,7 @@ func showIfUnverified(ctx context.Context, c *cli.Connection, id string, refusal
 		c.Term.Card(card)
 		return refusal
 	}
+
 	out := newUnverifiedJSON(u)
 	out.Revocation = newRevocationJSON(requestview.ConfirmationOfUnverified(ctx, c, u, reader.NewReports(c.Client).OfUnverified(u)))
 	return cmp.Or(c.Term.JSON(out), refusal)

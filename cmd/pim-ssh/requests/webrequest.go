@@ -14,7 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-// Wish is a request as it was typed: ROLE[@SCOPE] or the ID of a grant to extend, and the flags of request.
+// Wish is the user's input for a request: ROLE[@SCOPE] or the ID of a grant to extend, plus the options of pim-ssh
+// request.
 type Wish struct{ Subject, Extends, Duration, Reason, Ticket, At, Code string }
 
 func (w Wish) draft(ctx context.Context, c *cli.Connection, flags requestFlags) (statement.Request, error) {
@@ -28,29 +29,33 @@ func (w Wish) draft(ctx context.Context, c *cli.Connection, flags requestFlags) 
 	return draftRequest(ctx, c, role, where, flags)
 }
 
-// Ask is request or extend with --no-wait, after the user's consent. CollectIfReady collects the certificate later.
+// Ask gets the user's consent and submits a request or extension, without waiting for a decision. CollectIfReady
+// fetches the certificate later.
 func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent) (filed client.Request, err error) {
 	if strings.TrimSpace(wish.Reason) == "" {
 		return filed, cli.Usage("", "a reason is required; approvers read it before they decide")
 	}
+
 	flags := requestFlags{duration: wish.Duration, reason: wish.Reason, ticket: wish.Ticket, at: wish.At, code: wish.Code,
 		filed: func(r client.Request) { filed = r }}
 	body, err := wish.draft(ctx, c, flags)
 	if err != nil {
 		return filed, err
 	}
+
 	question := fmt.Sprintf("request %s on %s for %s?", body.Role, cli.ShortScope(body.Hosts, body.Labels),
 		cli.Duration(body.Duration))
 	if err := consent(ctx, requestview.DraftCard(ctx, c, body), question); err != nil {
 		return filed, err
 	}
+
 	if body, err = dateAnew(c, body); err == nil {
 		err = submitOrResume(ctx, c, body, flags)
 	}
 	return filed, err
 }
 
-// Own returns the person's requests that brokers still hold.
+// Own returns the user's requests that brokers still hold.
 func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })

@@ -12,19 +12,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// exemption is what a service runs without a grant.
+// exemption lists the sudo commands that a service account may run without a grant.
 type exemption struct {
 	account, as, source string
 	commands, patterns  []string
 }
 
-// exemptKey is a program's key, with the line that it is from.
+// exemptKey is a program's SSH key that works without a grant. source says where it was found.
 type exemptKey struct {
 	policy.ExemptKey
 	source string
 }
 
-// addExemptions keeps the commands of a service as they are, with their wildcards.
+// addExemptions exempts a service account's existing sudo commands, including their wildcards.
 func (d *Draft) addExemptions(host, account string, allowed []allowance) {
 	for _, a := range allowed {
 		written := a.command
@@ -33,6 +33,7 @@ func (d *Draft) addExemptions(host, account string, allowed []allowance) {
 		}
 		command, errCommand := policy.ParseCommand(strings.TrimSuffix(written, ` ""`))
 		pattern, errPattern := policy.ParsePattern(written)
+
 		switch {
 		case errCommand == nil && isExact(written, command):
 			e := d.exemptionFor(host, account, a)
@@ -57,8 +58,8 @@ func (d *Draft) exemptionFor(host, account string, a allowance) *exemption {
 	return e
 }
 
-// reviewExemptions keeps to the rule of hosts that no account of the policy's people is exempt, and notes what the
-// wildcards of the others open.
+// reviewExemptions drops the exemptions of accounts that belong to users in the policy, because hosts do not allow
+// those. It adds notes about risky wildcards in the remaining exemptions.
 func (d *Draft) reviewExemptions(host string) {
 	d.exempt[host] = slices.DeleteFunc(d.exempt[host], func(e *exemption) bool {
 		if d.inPolicy(e.account) {
@@ -75,7 +76,8 @@ func (d *Draft) reviewExemptions(host string) {
 	}
 }
 
-// mapOtherKeys exempts the keys with a forced command in accounts that roles give, and notes those that stop working.
+// mapOtherKeys handles the keys that do not become a user's login. In accounts that roles grant, it exempts keys with a
+// forced command, and notes that the others will stop working.
 func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 	for _, a := range host.Accounts {
 		for _, line := range a.Keys {
@@ -86,6 +88,7 @@ func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 				d.noteNarrowedKey(host.Host, a, line)
 				continue
 			}
+
 			key, err := d.exemptKeyOf(a, line)
 			if err != nil {
 				d.note(host.Host, "%s: key %q will stop working on hosts where a role grants %s: %v", line.File, line.Comment, a.Name, err)
@@ -96,7 +99,7 @@ func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 	}
 }
 
-// noteNarrowedKey says why a person's key in a shared account gives them no role.
+// noteNarrowedKey notes why a user's restricted key in a shared account was not converted to a role.
 func (d *Draft) noteNarrowedKey(host string, a hostprivileges.Account, line hostprivileges.Key) {
 	if owner := d.owners[statement.Key(line.Key)]; owner == nil || owner.service || !d.isService(a) {
 		return
@@ -108,7 +111,8 @@ func (d *Draft) noteNarrowedKey(host string, a hostprivileges.Account, line host
 	}
 }
 
-// exemptKeyOf returns the exemption that allows no more than a line of authorized_keys.
+// exemptKeyOf converts a line of authorized_keys to an exemption. It fails if the exemption would allow more than the
+// line does.
 func (d *Draft) exemptKeyOf(a hostprivileges.Account, line hostprivileges.Key) (policy.ExemptKey, error) {
 	key, err := line.Exemption(a.Name)
 	switch {

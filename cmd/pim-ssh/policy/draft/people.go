@@ -12,52 +12,54 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Options correct what the draft guesses.
+// Options override the draft's guesses about who owns an account.
 type Options struct {
-	People, Services []string // accounts
+	People, Services []string // accounts to treat as users' own, and as shared or service accounts
 }
 
-// Draft is the access of a fleet in the terms of a policy.
+// Draft is a fleet's existing access, converted to users, roles and exemptions.
 type Draft struct {
 	Options
-	holders    map[string]*holder        // by account
-	owners     map[statement.Key]*holder // of each key
-	roles      map[string]*role          // by what they give to whom
-	exempt     map[string][]*exemption   // by host
-	exemptKeys map[string][]exemptKey    // by host
-	shared     map[string]bool           // accounts that roles give
-	unmapped   map[string][]string       // the hosts of each sentence
+	holders    map[string]*holder        // keyed by account
+	owners     map[statement.Key]*holder // the owner of each SSH key
+	roles      map[string]*role          // keyed by name, privileges and users
+	exempt     map[string][]*exemption   // sudo exemptions, keyed by host
+	exemptKeys map[string][]exemptKey    // exempt SSH keys, keyed by host
+	shared     map[string]bool           // accounts that roles give access to
+	unmapped   map[string][]string       // maps each note to the hosts that it applies to
 
-	accounts     map[string]bool                   // of all hosts
-	sharedByKeys map[string]bool                   // accounts that are no person's by the keys in them
-	allowed      map[string]map[string][]allowance // by host and account
-	loginPeople  map[string]map[string][]string    // by host and shared account
+	accounts     map[string]bool                   // the account names of all hosts
+	sharedByKeys map[string]bool                   // accounts whose keys suggest that they are shared
+	allowed      map[string]map[string][]allowance // allowed sudo commands, by host and account
+	loginPeople  map[string]map[string][]string    // users who can log in, by host and shared account
 }
 
-// holder is an account with keys of its own: a person's, or a service's.
+// holder is a user's or service's account that has its own keys.
 type holder struct {
 	name    statement.Person
 	account string
 	service bool
-	guessed bool                     // from the comment of a key in a shared account; no host has their account
-	keys    map[statement.Key]string // with where it was found first
+	guessed bool                     // inferred from a key's comment in a shared account; has no account on any host
+	keys    map[statement.Key]string // maps each key to where it was first found
 }
 
-// New drafts the access of hosts, whose names differ.
+// New builds a draft from the hosts' existing access. Host names must be unique.
 func New(hosts []hostprivileges.Host, options Options) *Draft {
 	d := &Draft{Options: options, holders: map[string]*holder{}, owners: map[statement.Key]*holder{},
 		roles: map[string]*role{}, exempt: map[string][]*exemption{}, exemptKeys: map[string][]exemptKey{},
 		shared: map[string]bool{}, accounts: map[string]bool{}, sharedByKeys: map[string]bool{},
 		allowed: map[string]map[string][]allowance{}, loginPeople: map[string]map[string][]string{},
 		unmapped: map[string][]string{}}
+
 	for _, host := range hosts {
 		d.judgeSudo(host)
 	}
-	hosts = d.withoutExpired(hosts) // only now, because sudo runs commands as an expired account too
+	hosts = d.withoutExpired(hosts) // This must follow judgeSudo, because sudo can still run commands as an expired account.
 	d.findSharedByKeys(hosts)
 	d.findHolders(hosts, false)
 	d.findTeams(hosts)
-	d.findHolders(hosts, true) // after the people: a person's key in a service's account stays the person's
+	d.findHolders(hosts, true) // Services come after users, so that a user's key in a service account still belongs to the user.
+
 	for _, host := range hosts {
 		d.findLogins(host)
 		d.markRunAs(host.Host)
@@ -67,6 +69,7 @@ func New(hosts []hostprivileges.Host, options Options) *Draft {
 		d.mapGroups(host)
 		d.listRest(host)
 	}
+
 	for _, host := range hosts {
 		d.reviewExemptions(host.Host)
 		d.mapOtherKeys(host)
@@ -75,7 +78,8 @@ func New(hosts []hostprivileges.Host, options Options) *Draft {
 	return d
 }
 
-// withoutExpired leaves out the accounts of people who have left, and notes the names of all accounts.
+// withoutExpired returns the hosts without their expired accounts. It also records the names of all accounts in
+// d.accounts.
 func (d *Draft) withoutExpired(hosts []hostprivileges.Host) []hostprivileges.Host {
 	hosts = slices.Clone(hosts)
 	for i, host := range hosts {
@@ -94,7 +98,7 @@ var serviceName = text.LazyRegexp(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|borg
 	`nagios|icinga|zabbix|prometheus|monitor|monitoring|puppet|salt|rundeck|terraform|` +
 	`admin|debian|ubuntu|ec2|azureuser|vagrant|app|oracle)([-_.0-9]|$)`)
 
-// isService guesses whether no single person owns an account.
+// isService guesses whether an account is a shared or service account, rather than one user's own.
 func (d *Draft) isService(a hostprivileges.Account) bool {
 	const firstHuman = 1000
 	return !slices.Contains(d.People, a.Name) &&
@@ -140,13 +144,14 @@ func placeOf(host string, line hostprivileges.Key) string {
 	return strings.TrimSpace(fmt.Sprintf("%s:%s %s", host, line.File, line.Comment))
 }
 
-// isAsForRoles reports whether an option of a key forbids only what the roles of a draft forbid too.
+// isAsForRoles reports whether an authorized_keys option can be dropped, because drafted roles forbid the same thing.
 func isAsForRoles(option string) bool {
 	return slices.Contains([]string{"no-port-forwarding", "no-agent-forwarding", "no-x11-forwarding", "no-user-rc"},
 		strings.ToLower(option))
 }
 
-// usableKey refuses a key that sshd refuses, and one with options: in a policy it would be free of them.
+// usableKey parses a key for use in the policy. It rejects a key that sshd refuses, and a key with restricting options,
+// which the policy would drop.
 func usableKey(a hostprivileges.Account, line hostprivileges.Key) (statement.Key, error) {
 	if _, err := statement.ParseAccount(a.Name); err != nil {
 		return "", err
@@ -170,7 +175,7 @@ func (d *Draft) holderOf(a hostprivileges.Account) *holder {
 	return d.holders[a.Name]
 }
 
-// accountOf returns the account of a name in the draft, or "".
+// accountOf returns the account of the drafted user with this name, or "" if there is none.
 func (d *Draft) accountOf(name string) string {
 	for _, h := range d.holders {
 		if string(h.name) == name {
@@ -182,7 +187,7 @@ func (d *Draft) accountOf(name string) string {
 
 var notInNames = text.LazyRegexp(`[^a-z0-9]+`)
 
-// freeName makes a name that fits people, groups and roles, and is not taken.
+// freeName derives an unused name that is valid for a user, group or role.
 func freeName(from string, taken func(string) bool) string {
 	base := strings.Trim(notInNames().ReplaceAllString(strings.ToLower(from), "-"), "-")
 	if base == "" || base[0] <= '9' {
@@ -196,8 +201,8 @@ func freeName(from string, taken func(string) bool) string {
 	return name
 }
 
-// Humans returns the names of the people who are no services: first those who are root on most hosts, and last
-// those who are guessed, because two of them may be one.
+// Humans returns the names of the users that are not services, starting with those who have root on the most hosts.
+// Users guessed from key comments come last, because two of them may be the same user.
 func (d *Draft) Humans() []string {
 	rootOn := map[string]int{}
 	guessed := map[string]int{}
@@ -209,6 +214,7 @@ func (d *Draft) Humans() []string {
 			guessed[string(h.name)] = 1
 		}
 	}
+
 	for _, r := range d.roles {
 		for _, name := range r.people {
 			if r.root && !r.active {
@@ -216,6 +222,7 @@ func (d *Draft) Humans() []string {
 			}
 		}
 	}
+
 	return slices.SortedFunc(maps.Keys(rootOn), func(a, b string) int {
 		return cmp.Or(cmp.Compare(guessed[a], guessed[b]), cmp.Compare(rootOn[b], rootOn[a]), cmp.Compare(a, b))
 	})

@@ -10,17 +10,17 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 )
 
-// role is what the same people have on some hosts.
+// role is a drafted role: privileges that the same users have on a set of hosts.
 type role struct {
-	name   string   // before it is made unique
-	gives  []string // its lines of YAML that say what it gives
+	name   string   // the preferred name, which may not be unique yet
+	gives  []string // the YAML lines that describe the privileges
 	people []string
-	group  string // the Unix group that they are in, if that is why
-	root   bool   // it gives everything
-	active bool   // for a service, which nobody approves
+	group  string // the Unix group through which the users have the privileges, if any
+	root   bool   // the role gives full root access
+	active bool   // the role is for a service, so it needs no approval
 	source string
 	hosts  []string
-	own    bool // it has rules that name its people one by one
+	own    bool // the role comes from sudo rules that name individual users
 }
 
 func (d *Draft) addRole(host string, r role) {
@@ -35,7 +35,8 @@ func (d *Draft) addRole(host string, r role) {
 	d.roles[key].hosts = append(d.roles[key].hosts, host)
 }
 
-// addOwnRoles adds a role for each person, so that their equal rules on all hosts meet in one.
+// addOwnRoles adds a separate role for each user, so that a user's identical rules on different hosts end up in one
+// role.
 func (d *Draft) addOwnRoles(host string, r role) {
 	for _, person := range r.people {
 		r.name = "sudo-" + person
@@ -45,7 +46,7 @@ func (d *Draft) addOwnRoles(host string, r role) {
 	}
 }
 
-// mergeOwnRoles makes one role of those that give several people the same on the same hosts.
+// mergeOwnRoles merges per-user roles that give the same privileges on the same hosts.
 func (d *Draft) mergeOwnRoles() {
 	first := map[string]*role{}
 	for _, key := range slices.Sorted(maps.Keys(d.roles)) {
@@ -66,12 +67,12 @@ func (d *Draft) mergeOwnRoles() {
 	}
 }
 
-// isPersonal reports whether an account is a person's own on any host. No role may give it.
+// isPersonal reports whether an account is a user's own on any host. No role may give access to such an account.
 func (d *Draft) isPersonal(account string) bool {
 	return d.holders[account] != nil && !d.holders[account].service
 }
 
-// mapGroups makes a role of each Unix group that equals root without sudo.
+// mapGroups adds a role for each Unix group that is equivalent to root without sudo.
 func (d *Draft) mapGroups(host hostprivileges.Host) {
 	for _, group := range policy.RootEquivalents() {
 		if group == "sudo" || group == "wheel" || group == "admin" {
@@ -96,7 +97,7 @@ func (d *Draft) mapGroups(host hostprivileges.Host) {
 	}
 }
 
-// listRest notes the privileges that a policy has no words for.
+// listRest adds notes about the privileges that a policy cannot express.
 func (d *Draft) listRest(host hostprivileges.Host) {
 	for _, item := range host.Standing {
 		if !item.BreakGlass && slices.Contains([]hostprivileges.Kind{hostprivileges.KindUID0, hostprivileges.KindPolkitRule,

@@ -12,17 +12,18 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// imageAccount is the first account of a cloud's or a distribution's image. People share it.
+// imageAccount matches the default accounts of cloud and distribution images, which several users often share.
 var imageAccount = text.LazyRegexp(
 	`^(admin|debian|ubuntu|ec2-user|azureuser|vagrant|centos|rocky|almalinux|fedora|cloud-user|opc|core)$`)
 
-// userOf returns whom the comment of a key names: alice of alice@laptop.
+// userOf returns the user name in a key's comment, such as alice for alice@laptop.
 func userOf(line hostprivileges.Key) string {
 	user, _, _ := strings.Cut(line.Comment, "@")
 	return user
 }
 
-// usersOf returns whom the usable keys of an account name. A key without a comment counts as somebody else's.
+// usersOf returns the distinct user names in the comments of an account's usable keys. Each key without a comment
+// counts as a separate user.
 func usersOf(a hostprivileges.Account) []string {
 	var users []string
 	for _, line := range a.Keys {
@@ -33,10 +34,10 @@ func usersOf(a hostprivileges.Account) []string {
 	return set(users)
 }
 
-// findSharedByKeys takes an account for shared if it has the keys of two other accounts that have none in common.
+// findSharedByKeys marks an account as shared if it contains keys of two other accounts that have no key in common.
 func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
-	opens := map[string][]string{} // the accounts of each key
-	keys := map[string][]string{}  // and the other way round
+	opens := map[string][]string{} // maps each key to the accounts that accept it
+	keys := map[string][]string{}  // maps each account to its keys
 	for _, host := range hosts {
 		for _, a := range host.Accounts {
 			for _, line := range a.Keys {
@@ -47,12 +48,14 @@ func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 			}
 		}
 	}
+
 	for account := range keys {
 		var others []string
 		for _, key := range keys[account] {
 			others = append(others, opens[key]...)
 		}
 		others = set(others)
+
 		isApart := func(one string) bool {
 			return slices.ContainsFunc(others, func(other string) bool {
 				return !slices.ContainsFunc(keys[one], func(key string) bool { return slices.Contains(opens[key], other) })
@@ -62,7 +65,8 @@ func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 	}
 }
 
-// teamAccounts returns the accounts of images that have sudo, and others that may run anything by several users' keys.
+// teamAccounts returns the shared accounts that a team probably uses: default image accounts with sudo, and accounts
+// that may run any command and have the keys of several users.
 func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 	teams := map[string]bool{}
 	users := map[string][]string{}
@@ -78,8 +82,8 @@ func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 	return teams
 }
 
-// findTeams makes a person of each unknown key in an account with sudo that several people share. As one service they
-// would need no approval. Two keys never become one person, because each may open other hosts.
+// findTeams creates a user for each unknown key in a team account. Otherwise the account would be treated as a service,
+// which needs no approval. It never merges two keys into one user, because each key may have access to different hosts.
 func (d *Draft) findTeams(hosts []hostprivileges.Host) {
 	teams := d.teamAccounts(hosts)
 	for _, host := range hosts {
@@ -89,6 +93,7 @@ func (d *Draft) findTeams(hosts []hostprivileges.Host) {
 				if !teams[a.Name] || d.isPersonal(a.Name) || err != nil || d.owners[key] != nil {
 					continue
 				}
+
 				name := freeName(cmp.Or(userOf(line), a.Name), func(name string) bool {
 					return d.accounts[name] || d.accountOf(name) != ""
 				})
@@ -104,7 +109,7 @@ func (d *Draft) findTeams(hosts []hostprivileges.Host) {
 	}
 }
 
-// findLogins finds the people whose keys open each shared account of a host.
+// findLogins records which users can log in to each shared account of a host.
 func (d *Draft) findLogins(host hostprivileges.Host) {
 	d.loginPeople[host.Host] = map[string][]string{}
 	for _, a := range host.Accounts {
@@ -115,6 +120,7 @@ func (d *Draft) findLogins(host hostprivileges.Host) {
 			d.note(host.Host, "%s has the keys of several accounts, so the draft treats it as shared; if it belongs "+
 				"to one user, use --user %[1]s", a.Name)
 		}
+
 		for _, line := range a.Keys {
 			if person := d.personWith(a, line); person != "" {
 				d.loginPeople[host.Host][a.Name] = append(d.loginPeople[host.Host][a.Name], person)
@@ -124,7 +130,7 @@ func (d *Draft) findLogins(host hostprivileges.Host) {
 	}
 }
 
-// personWith returns the person to whom a line of authorized_keys gives all of an account, or "".
+// personWith returns the user to whom a line of authorized_keys gives unrestricted access to an account, or "".
 func (d *Draft) personWith(a hostprivileges.Account, line hostprivileges.Key) string {
 	key, err := usableKey(a, line)
 	if err != nil || len(line.Limits) > 0 || d.owners[key] == nil || d.owners[key].service {
@@ -133,7 +139,7 @@ func (d *Draft) personWith(a hostprivileges.Account, line hostprivileges.Key) st
 	return string(d.owners[key].name)
 }
 
-// addLoginRole makes a role of a shared account that people's keys open, with the sudo rules that it has.
+// addLoginRole adds a role that lets users log in to a shared account and use its sudo rules.
 func (d *Draft) addLoginRole(host string, a hostprivileges.Account, allowed []allowance) {
 	account := statement.Account(a.Name)
 	gives := policy.Role{Accounts: []statement.Account{account}, Sudo: d.sudoRules(host, allowed)}

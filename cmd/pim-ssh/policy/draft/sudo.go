@@ -13,13 +13,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// allowance is one command that a rule names for an account, and what sudo makes of it.
+// allowance is one command that a sudoers rule lists for an account, and whether sudo would really allow it.
 type allowance struct {
 	rule     *hostprivileges.SudoRule
 	as       string
 	command  string // as in sudoers
-	password bool   // the account must type its own
-	whyNot   string // "": sudo surely allows it
+	password bool   // sudo asks for the account's own password
+	whyNot   string // why sudo may refuse the command; empty if it is certainly allowed
 }
 
 func (a allowance) source() string { return sourceOf(a.rule) }
@@ -28,17 +28,19 @@ func sourceOf(rule *hostprivileges.SudoRule) string {
 	return fmt.Sprintf("%s: %s (%s) %s", rule.File, rule.Who, strings.Join(rule.As, ", "), strings.Join(rule.Commands, ", "))
 }
 
-// judgeSudo finds what sudo allows each account of a host, and notes what its rules name and it may not allow.
+// judgeSudo records what sudo allows each account of a host. It adds notes about commands that the rules list but sudo
+// may refuse.
 func (d *Draft) judgeSudo(host hostprivileges.Host) {
 	if host.Format < hostprivileges.Format {
 		d.note(host.Host, "this host's pim-hostd is too old to read sudo's Defaults and sshd's key restrictions, so "+
 			"the draft may grant too much: upgrade it and run the draft again")
 	}
+
 	judged := map[string][]allowance{}
 	named := map[int]bool{}
 	for _, a := range host.Accounts {
 		for i, rule := range host.Sudo {
-			rule.Elsewhere = false // Judge says so
+			rule.Elsewhere = false // include rules for other hosts, so that Judge can explain why they are left out
 			if rule.Names(a) != hostprivileges.Yes || (rule.Who == "ALL" && len(a.Keys) == 0) {
 				continue
 			}
@@ -48,11 +50,13 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 			}
 		}
 	}
+
 	for i, rule := range host.Sudo {
 		if !named[i] {
 			d.note(host.Host, "%s: matches no account in /etc/passwd; add directory users yourself", sourceOf(&rule))
 		}
 	}
+
 	d.allowed[host.Host] = map[string][]allowance{}
 	for account, all := range judged {
 		allowed := slices.DeleteFunc(slices.Clone(all), func(a allowance) bool { return a.whyNot != "" })
@@ -65,7 +69,8 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 	}
 }
 
-// noteLeftOut names the account only if the rule does not.
+// noteLeftOut notes that a rule was not converted. The note names the account, unless the rule already makes that
+// clear.
 func (d *Draft) noteLeftOut(host string, a allowance, account, why string) {
 	if a.rule.Who == account || a.rule.Who == "ALL" {
 		d.note(host, "%s: left out, because %s", a.source(), why)
@@ -88,6 +93,7 @@ func judgeRule(host hostprivileges.Host, i int, caller hostprivileges.Account) [
 			if strings.HasPrefix(word, "!") || strings.HasPrefix(command, "!") {
 				continue
 			}
+
 			target, found := targetOf(host, word)
 			a := allowance{rule: rule, as: target.Name, command: command, whyNot: namedTargets}
 			if _, err := statement.ParseAccount(a.as); err == nil && found {
@@ -101,7 +107,8 @@ func judgeRule(host hostprivileges.Host, i int, caller hostprivileges.Account) [
 	return all
 }
 
-// targetOf returns the account that the draft takes for a word of sudoers. Whoever may be everybody may be root.
+// targetOf resolves a sudoers run-as word (a name, #UID or ALL) to an account. ALL includes root, so it resolves to
+// root.
 func targetOf(host hostprivileges.Host, word string) (_ hostprivileges.Account, found bool) {
 	if word == "ALL" {
 		word = "root"
@@ -119,7 +126,8 @@ func (d *Draft) mayRunAnything(host, account string) bool {
 	return slices.ContainsFunc(d.allowed[host][account], func(a allowance) bool { return a.command == "ALL" && !a.password })
 }
 
-// markRunAs notes the accounts that roles will run commands as. Only a grant opens them then.
+// markRunAs adds to d.shared the accounts that roles will run commands as. Logging in to those accounts will require a
+// grant.
 func (d *Draft) markRunAs(host string) {
 	for account, allowed := range d.allowed[host] {
 		hasRole := d.isPersonal(account) || d.loginPeople[host][account] != nil ||
@@ -134,7 +142,7 @@ func (d *Draft) markRunAs(host string) {
 
 // mapSudo turns what sudo allows on a host into roles and exemptions.
 func (d *Draft) mapSudo(host hostprivileges.Host) {
-	roles := map[string]*role{} // people with the same rules share one
+	roles := map[string]*role{} // users with the same rules share a role
 	for _, account := range host.Accounts {
 		allowed := d.usable(host.Host, account)
 		switch h := d.holders[account.Name]; {
@@ -161,6 +169,7 @@ func (d *Draft) mapSudo(host hostprivileges.Host) {
 				"with \"active\", and each of its jobs must start with pim-ssh request; or use keep_sudoers in host.yaml", account.Name)
 		}
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(roles)) {
 		if r := *roles[key]; r.group != "" {
 			d.addRole(host.Host, r)
@@ -199,8 +208,8 @@ func (d *Draft) noteNoKey(host string, a hostprivileges.Account, source string) 
 	}
 }
 
-// personsRoles returns a role without people for each Unix group by which a person has rules, and one for the rules that
-// give them more.
+// personsRoles converts a user's sudo rules to roles: one for each Unix group that gives them rules, and one for any
+// remaining rules. The caller fills in the roles' users.
 func (d *Draft) personsRoles(host, account string, allowed []allowance) []role {
 	byGroup := map[string][]allowance{}
 	for _, a := range allowed {
@@ -210,6 +219,7 @@ func (d *Draft) personsRoles(host, account string, allowed []allowance) []role {
 	}
 	ofGroups := slices.Concat(slices.Collect(maps.Values(byGroup))...)
 	byGroup[""] = slices.DeleteFunc(allowed, func(a allowance) bool { return slices.ContainsFunc(ofGroups, a.isWithin) })
+
 	var roles []role
 	for group, allowed := range byGroup {
 		if rules := d.sudoRules(host, allowed); rules != nil {
@@ -220,7 +230,8 @@ func (d *Draft) personsRoles(host, account string, allowed []allowance) []role {
 	return roles
 }
 
-// sudoRules returns the allowances that a role can name, in an order that equal rules share, and notes the others.
+// sudoRules converts allowances to a role's sudo rules, sorted so that equal sets of rules compare equal. It adds notes
+// about allowances that a role cannot express.
 func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
 	commands := map[string][]string{}
 	for _, a := range allowed {
@@ -236,6 +247,7 @@ func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
 		}
 		commands[a.as] = append(commands[a.as], string(command))
 	}
+
 	var rules []policy.SudoRule
 	for _, as := range slices.Sorted(maps.Keys(commands)) {
 		rules = append(rules, policy.SudoRule{As: statement.Account(as), Commands: typed[policy.Command](set(commands[as]))})
@@ -243,7 +255,8 @@ func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
 	return rules
 }
 
-// isExact refuses `/bin/x y ""`: only directly behind the path "" means no arguments.
+// isExact reports whether command matches the sudoers text that it was parsed from. It rejects `/bin/x y ""`, because
+// "" means "no arguments" only directly after the path.
 func isExact(written string, command policy.Command) bool {
 	return written == string(command) || !strings.Contains(string(command), " ")
 }

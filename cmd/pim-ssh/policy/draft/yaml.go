@@ -20,7 +20,7 @@ func list(words []string) string {
 	return "[" + strings.Join(written, ", ") + "]"
 }
 
-// comment writes text of a host so that it stays a comment.
+// comment formats text from a host as a YAML comment, and makes sure that the text cannot break out of it.
 func comment(s string) string { return "# " + text.Printable(s) }
 
 // Policy returns policy.yaml. The brokers are lines that pim-brokerd init printed.
@@ -35,6 +35,7 @@ func (d *Draft) Policy(stewards, brokers []string) string {
 	for _, sentence := range d.Unmapped() {
 		b.WriteString(comment("- "+sentence) + "\n")
 	}
+
 	b.WriteString("version: 1\n\npeople:\n")
 	d.writePeople(&b)
 	groups, roles := d.groupsAndRoles(stewards)
@@ -47,7 +48,8 @@ func (d *Draft) Policy(stewards, brokers []string) string {
 	return b.String()
 }
 
-// inPolicy reports whether the policy lists an account: a service only if it has a role.
+// inPolicy reports whether the drafted policy lists an account as a user. A service account is listed only if it has a
+// role.
 func (d *Draft) inPolicy(account string) bool {
 	h := d.holders[account]
 	return h != nil && (!h.service || slices.ContainsFunc(slices.Collect(maps.Values(d.roles)),
@@ -74,6 +76,7 @@ func (d *Draft) writePeople(b *strings.Builder) {
 func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 	membersOf := map[string]string{}
 	taken := map[string]bool{}
+
 	group := func(from string, people []string, source string) string {
 		name := freeName(from, func(name string) bool {
 			return d.accountOf(name) != "" || (membersOf[name] != "" && membersOf[name] != list(people))
@@ -84,6 +87,7 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 		}
 		return name
 	}
+
 	named := map[string]int{}
 	for _, r := range d.roles {
 		named[r.name]++
@@ -91,12 +95,13 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 	humans := d.Humans()
 	approvers := group("approvers", set(slices.Concat(stewards, humans[:min(3, len(humans))])),
 		"a guess: the stewards, and the users who have root on the most hosts")
+
 	for _, key := range slices.Sorted(maps.Keys(d.roles)) {
 		r := *d.roles[key]
 		if r.group != "" {
 			r.people = []string{group(r.group, r.people, someHosts(r.hosts)+":/etc/group")}
 		}
-		if named[r.name] > 1 { // the same people have other rules elsewhere, or a group has other members
+		if named[r.name] > 1 { // Several roles can want the same name if sudo rules or group members differ between hosts.
 			r.name += "-" + r.hosts[0]
 		}
 		r.name = freeName(r.name, func(name string) bool { return taken[name] })
@@ -117,6 +122,7 @@ func (r role) yaml(approvers string) string {
 		who = policyfile.RoleLines(service)
 		who[0] += "  # a service account: its requests do not require approval"
 	}
+
 	return "\n  " + strings.Join(slices.Concat(
 		[]string{policyfile.Word(r.name) + ":  " + comment(r.source)},
 		policyfile.RoleLines(policy.Role{Hosts: policy.Selector{Names: typed[statement.HostName](set(r.hosts))}}),
@@ -151,6 +157,7 @@ func (d *Draft) Settings(host string) string {
 		}
 		b.WriteString("}\n")
 	}
+
 	for i, k := range d.exemptKeys[host] {
 		if i == 0 {
 			b.WriteString("exempt_keys:\n")
@@ -161,6 +168,7 @@ func (d *Draft) Settings(host string) string {
 			fmt.Fprintf(&b, "    from: %q\n", k.From)
 		}
 	}
+
 	if b.Len() == 0 {
 		return ""
 	}
