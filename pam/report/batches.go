@@ -9,26 +9,28 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Routine reports of one grant that are saved together become one batch: one file, one number and one signature. A
-// batch takes a slot in the spool for each slotBytes of it, and only in the three quarters that anybody may use. So
-// it displaces nothing, and what shares.go and capacity.go say of the last quarter holds for single reports.
+// Routine reports of one grant that are saved together become one batch, with one file, one sequence number and one
+// signature. A batch takes one queue slot per slotBytes, and may use only the first three quarters of the queue. It
+// therefore never displaces other reports, and the rules for the last quarter (shares.go, capacity.go) concern only
+// single reports.
 
 const (
-	batchRules = 6 // from this version of the rules on, brokers take batches
+	batchRules = 6 // the first rules version in which brokers accept batches
 	slotBytes  = 4096
-	// maxLead is how much later than the first of its batch a report may have happened that passes those of other
-	// grants. Readers take a report from a minute after a grant's end to show that all of that grant has come.
+	// maxLead is how much newer than a batch's first report another report may be, if joining the batch moves it ahead
+	// of other grants' reports. Readers of the audit log assume that a grant's reports are complete once they see a
+	// report from a minute after its end.
 	maxLead statement.Seconds = 20
 )
 
-// group is reports that are saved as one. indexes are their places among all that were grouped.
+// group is a list of reports that are saved as one file. indexes are their positions in the input of groupsOf.
 type group struct {
 	reports []statement.Report
 	indexes []int
 }
 
-// groupsOf returns the groups in the order in which they are numbered. No report passes one that is not routine, or an
-// earlier one of its grant or session.
+// groupsOf groups reports into batches, in the order in which they will be numbered. A report never moves ahead of a
+// non-routine report, or of an earlier report of its own grant or session.
 func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 	mayBatch := o.host.BrokerRules() >= batchRules
 	ofGrant := map[string]int{}
@@ -41,6 +43,7 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 			at = len(groups)
 			groups = append(groups, group{})
 		}
+
 		groups[at].reports, groups[at].indexes = append(groups[at].reports, r), append(groups[at].indexes, i)
 		if isRoutine {
 			ofGrant[r.Grant] = at
@@ -52,19 +55,20 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 	return groups
 }
 
-// writeGroup saves a group as one batch. One that is too large, or has a report that cannot be signed, is halved until
-// that report is alone. What finds no room as a batch goes to writeOne. before is called with each part that is about to
-// take a number. coming is as for write, and the caller holds filesMu.
+// writeGroup saves a group as one batch. If the batch is too large, contains an invalid report or does not fit into the
+// queue, it is halved recursively, and single reports go to writeOne. before is called with each part just before it
+// gets a sequence number. For coming, see write. The caller holds filesMu.
 func (o *outbox) writeGroup(g group, coming int, before func(group), writeOne func(statement.Report, int) error) error {
 	if len(g.reports) == 1 {
 		before(g)
 		return writeOne(g.reports[0], coming)
 	}
+
 	batch, err := o.completed(batchOf(g.reports, o.clock.Now()))
 	if err != nil {
 		return err
 	}
-	batch.Sequence = 1 // it gets its number once it is known to be sound
+	batch.Sequence = 1 // a placeholder until the batch is known to be valid
 	payload, err := statement.Encode(batch)
 	size := len(payload) + len("9007199254740991")
 	if err != nil || size > statement.MaxPayload || o.count+slotsFor(size) > o.maxWaiting*3/4 {
@@ -72,6 +76,7 @@ func (o *outbox) writeGroup(g group, coming int, before func(group), writeOne fu
 		return errors.Join(o.writeGroup(group{g.reports[:half], g.indexes[:half]}, coming+1, before, writeOne),
 			o.writeGroup(group{g.reports[half:], g.indexes[half:]}, coming, before, writeOne))
 	}
+
 	before(g)
 	return o.write(batch, coming, fmt.Sprintf("%s%d", markBatch, slotsFor(size)))
 }
@@ -89,9 +94,9 @@ func batchOf(reports []statement.Report, now statement.Time) statement.Report {
 	return batch
 }
 
-// splitBatch turns the first file of the spool, a batch that brokers cannot read, into single reports. Its last report
-// stays in the file. The others get files at the end of the spool, and are sent before it as if they overtook it: so
-// the order stays, and no number is left out.
+// splitBatch splits the first file of the queue, a batch that the brokers cannot read, into single reports. The last
+// report stays in the file. The others get new files at the end of the queue, but are sent before it. This preserves
+// the order and skips no sequence number.
 func (o *outbox) splitBatch(name file) error {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
@@ -112,6 +117,7 @@ func (o *outbox) splitBatch(name file) error {
 			return err
 		}
 	}
+
 	single := file(fmt.Sprintf("%016d%s.json", name.number(), markKept))
 	if err := o.renameLocked(name, single); err != nil {
 		return err
@@ -120,8 +126,8 @@ func (o *outbox) splitBatch(name file) error {
 	return nil
 }
 
-// undoSplit removes what an interrupted splitBatch has written, if the batch is still whole. That leaves a gap, and
-// nothing is sent twice.
+// undoSplit removes the files that an interrupted splitBatch wrote, if the batch is still intact. This leaves a gap in
+// the sequence numbers, but sends nothing twice.
 func (o *outbox) undoSplit(l listing) error {
 	name := l.files[0]
 	report, err := o.read(string(name))

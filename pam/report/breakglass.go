@@ -19,10 +19,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// A shell script (enter.sh) writes a file for each entry by break-glass or at the console, without the agent. The
-// agent reports each entry, each end, and each number that has no file, until a broker has acknowledged them.
+// A shell script (enter.sh) writes a numbered file for each break-glass or console session, without the agent. The code
+// calls such a session an entry. The agent reports each start, each end and each number that has no file, until a
+// broker has acknowledged them.
 
-// entryWatcher reports entries without a grant.
+// entryWatcher reports break-glass and console sessions.
 type entryWatcher struct {
 	Config
 	out   *outbox
@@ -32,38 +33,39 @@ type entryWatcher struct {
 
 	disk storage.Waiter // for writes to Entries.Spool, so that sessions are still reported while those hang
 
-	isCaughtUp bool                        // reportNew could read the files, and no entry needs a report
-	tracked    trackedReports              // at the last poll
-	putAt      map[entryPart]time.Duration // boottime at which this agent last made each report of an open entry
+	isCaughtUp bool                        // reportNew could read the files, and nothing is left to report
+	tracked    trackedReports              // the queued and acknowledged reports, as of the last poll
+	putAt      map[entryPart]time.Duration // boottime at which each report of an open session was last queued
 }
 
-// entryPart is the start or the end of an entry.
+// entryPart identifies the start or the end of a break-glass or console session.
 type entryPart struct {
 	number uint64
 	isEnd  bool
 }
 
-// entryProgress is which entries need no more reports.
+// entryProgress tracks which break-glass and console sessions have been reported.
 type entryProgress struct {
-	Last uint64   `json:"last"` // all entries up to this one have been seen
-	Open []uint64 `json:"open"` // those of them whose start or end no broker has acknowledged
+	Last uint64   `json:"last"` // all sessions up to this number have been seen
+	Open []uint64 `json:"open"` // seen sessions whose start or end no broker has acknowledged
 }
 
 const (
 	drillService = "pim-hostd"
-	entryRules   = 5 // from this version of the rules on, brokers accept reports of entries
+	entryRules   = 5 // the first rules version in which brokers accept these reports
 	pollPause    = 2 * time.Second
 	maxAtOnce    = 100
-	repeatPause  = time.Hour // after which a report that was lost or refused is made again
-	refusedEvery = 15        // refused logins are read once in so many polls, because that starts a program
+	repeatPause  = time.Hour // delay before a lost or refused report is repeated
+	refusedEvery = 15        // polls between checks for refused logins, since each starts a program
 )
 
-// run looks for new entries and reports them until ctx ends. It reports nothing while the rules by which brokers
-// decide are older than entryRules, or while the host is removed.
+// run reports new break-glass and console sessions until ctx ends. It reports none while the brokers' rules version is
+// older than entryRules, or while the host is removed.
 func (w *entryWatcher) run(ctx context.Context) {
 	if w.Entries.Spool == "" {
 		return
 	}
+
 	var saved entryProgress
 	err := w.Spool.ReadJSON(&saved, storage.EntriesFile)
 	now := w.reopenIfRemoved(saved)
@@ -80,12 +82,15 @@ func (w *entryWatcher) run(ctx context.Context) {
 			clock.Await(ctx, w.Clock.Tick(pollPause))
 			continue
 		}
+
 		w.isCaughtUp = false
 		if w.Host.BrokerRules() >= entryRules && !w.Host.IsRemoved() {
 			now = w.reportNew(now, known)
 			known = true
 		}
-		// The progress must not outlast the files in /run that it counts: enter.sh would use their numbers again.
+
+		// Copy the files in /run to disk before saving the progress. If a reboot lost them, enter.sh would reuse
+		// numbers that already count as reported.
 		err := w.disk.Do(w.Entries.saveSpare)
 		if err == nil && known && (!isSaved || now.Last != saved.Last || !slices.Equal(now.Open, saved.Open)) {
 			if err = w.Spool.PutJSON(now, storage.EntriesFile); err == nil {
@@ -97,6 +102,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 			w.Log.Error("cannot save which break-glass and console sessions were reported; they may be reported again "+
 				"after a reboot", "error", err)
 		}
+
 		isIdle = w.isCaughtUp && err == nil
 		clock.Await(ctx, w.Clock.Tick(pollPause))
 	}
@@ -118,13 +124,13 @@ func (w *entryWatcher) reportRefusedCustodians(ctx context.Context) {
 	}
 }
 
-// reopenIfRemoved adds the entries after the last acknowledged one to the progress of a host that was removed. Releases up
-// to 0.3.0 counted them as reported.
+// reopenIfRemoved marks the sessions after the last acknowledged one as unreported, if the host was removed. Releases
+// up to 0.3.0 counted them as reported.
 func (w *entryWatcher) reopenIfRemoved(p entryProgress) entryProgress {
 	if !w.Host.IsRemoved() {
 		return p
 	}
-	tracked, _ := w.out.track(nil) // without them more is reported again
+	tracked, _ := w.out.track(nil) // an error only causes more sessions to be reported again
 	p.Open = slices.Clone(p.Open)
 	for number := max(tracked.lastAcknowledged(), p.Last-min(p.Last, maxAtOnce)) + 1; number <= p.Last; number++ {
 		if !slices.Contains(p.Open, number) {
@@ -134,12 +140,13 @@ func (w *entryWatcher) reopenIfRemoved(p entryProgress) entryProgress {
 	return p
 }
 
-// reportNew reports what no broker has or will get, and returns the new progress. If the numbers went back or the counter is
-// missing, somebody removed files: that is reported under a number of its own.
+// reportNew queues the reports that are neither queued nor acknowledged yet, and returns the new progress. If the
+// counter is missing or went backwards, somebody removed files, and that is reported under a new session number.
 func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 	if _, err := w.Entries.read("last"); storage.IsShortage(err) {
 		return p // every file would look lost
 	}
+
 	last, counted := w.Entries.last()
 	var taken uint64
 	if !counted || last < p.Last {
@@ -150,11 +157,12 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 		}
 		if err := w.Entries.writeLast(last, &w.disk); err != nil {
 			if w.out.logged.Recently("entries\x00uncounted", time.Hour) {
-				return p // it was reported, and would be reported again at each poll
+				return p // already reported; continuing would repeat it at every poll
 			}
 			w.Log.Error("cannot save the number of the last break-glass or console session", "error", err)
 		}
 	}
+
 	p.Open = slices.Clone(p.Open)
 	for end := min(last, p.Last+maxAtOnce); p.Last < end; {
 		p.Last++
@@ -168,13 +176,15 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 		w.isCaughtUp = counted
 		return p
 	}
-	if w.out.hasQueued() { // perhaps by a killed agent; track sees only the spool
+
+	if w.out.hasQueued() { // track sees only saved reports, and a killed agent may have left unsaved ones
 		w.out.Flush()
 	}
 	var err error
 	if w.tracked, err = w.out.track(w.tracked); err != nil && !w.out.logged.Recently("entries\x00untracked", time.Hour) {
 		w.Log.Error("cannot list the reports of break-glass and console sessions; some may be sent twice", "error", err)
 	}
+
 	p.Open = slices.DeleteFunc(p.Open, w.reportEntry)
 	if w.out.hasQueued() {
 		w.out.Flush()
@@ -182,8 +192,8 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 	return p
 }
 
-// reportEntry reports the start and the end of an entry unless that was done, and returns whether brokers have
-// acknowledged all that there is to report.
+// reportEntry reports the start and the end of a session unless that was done already. It returns whether the brokers
+// have acknowledged all of the session's reports.
 func (w *entryWatcher) reportEntry(number uint64) bool {
 	start, at := w.startReport(number)
 	started := w.tracked.deliveryOf(start.What, start.Session, at)
@@ -192,6 +202,7 @@ func (w *entryWatcher) reportEntry(number uint64) bool {
 		w.putAt[entryPart{number, false}] = w.Clock.Boot()
 		delete(w.putAt, entryPart{number, true})
 	}
+
 	ended := acknowledged
 	if w.tracked.awaitsEnd(start) {
 		ended = w.tracked.deliveryOf(statement.HostLeft, start.Session, 0)
@@ -203,6 +214,7 @@ func (w *entryWatcher) reportEntry(number uint64) bool {
 			}
 		}
 	}
+
 	if min(started, ended) < acknowledged {
 		return false
 	}
@@ -223,8 +235,8 @@ func (w *entryWatcher) put(r statement.Report) {
 	w.out.Put(r)
 }
 
-// startReport returns the report of an entry, or of the gap in its place. at is the report's time if that is the same
-// whenever the report is made, and otherwise zero.
+// startReport returns the report of a session's start, or a gap report if its file is missing or invalid. at is the
+// report's time if every call would give the same time, and otherwise zero.
 func (w *entryWatcher) startReport(number uint64) (_ statement.Report, at statement.Time) {
 	e, err := w.Entries.readEntry(number)
 	switch {
@@ -235,16 +247,17 @@ func (w *entryWatcher) startReport(number uint64) (_ statement.Report, at statem
 	case err != nil:
 		return w.gapReport(number, "its file cannot be read: "+err.Error()), 0
 	}
+
 	report := statement.Report{What: statement.HostEntered, Service: e.service, Account: e.account,
 		Session: entryName(number), At: min(e.at, w.Clock.Now()), Items: e.items}
 	if e.service == drillService {
 		report.What = statement.HostDrilled
 		report.Session = ""
 	}
-	if err := w.checkReport(report); err != nil { // the person who entered is root, and may have changed the file
+	if err := w.checkReport(report); err != nil { // the session's user is root and may have changed the file
 		return w.gapReport(number, "its file is not valid: "+err.Error()), 0
 	}
-	if report.At != e.at && report.What != statement.HostDrilled { // a drill is known only by its time
+	if report.At != e.at && report.What != statement.HostDrilled { // only its time identifies a drill
 		return report, 0
 	}
 	return report, e.at
@@ -270,7 +283,7 @@ func (w *entryWatcher) gapReport(number uint64, why string) statement.Report {
 		At: w.Clock.Now(), Items: []string{missing}}
 }
 
-// endReport returns the report of an entry's end with what sudo recorded, if the entry has ended.
+// endReport returns the report of a session's end, which lists sudo's recordings, if the session has ended.
 func (w *entryWatcher) endReport(number uint64) (_ statement.Report, isOver bool) {
 	e, err := w.Entries.readEntry(number)
 	if err != nil {
@@ -287,6 +300,7 @@ func (w *entryWatcher) endReport(number uint64) (_ statement.Report, isOver bool
 	if !over {
 		return statement.Report{}, false
 	}
+
 	now := w.Clock.Now()
 	report := statement.Report{What: statement.HostLeft, Service: e.service, Account: e.account,
 		Session: entryName(number), At: min(cmp.Or(left.at, now), now)}

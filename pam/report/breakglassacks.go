@@ -8,11 +8,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// A report can be lost after it was queued: with a reboot, with the identity that signed it, or because a broker refuses
-// it. So the watcher never remembers that it has reported an entry. It looks up which reports wait in the spool and which
-// brokers have acknowledged, and makes every other one again.
+// A queued report can still be lost: in a reboot, when the host's identity changes, or because a broker refuses it. So
+// the watcher does not remember which sessions it has reported. It looks up which reports are queued or acknowledged,
+// and creates all others again.
 
-// delivery is how far a report has come.
+// delivery is a report's delivery status.
 type delivery int
 
 const (
@@ -30,21 +30,22 @@ type trackedReport struct {
 	delivery delivery
 }
 
-// trackedReports is the reports in the spool that may be about entries, by the name of their file or their position in
-// the audit log.
+// trackedReports holds the stored reports that may concern break-glass or console sessions. The key is the file name of
+// a queued report, or the audit log position of an acknowledged one.
 type trackedReports map[any]trackedReport
 
-// track reads the reports again that have changed. It reads the waiting ones first, because the follower saves an
-// acknowledgement before the report leaves the queue.
+// track returns the queued and acknowledged reports, reading only those that are not in before. It reads the queue
+// first, so that it misses none: the follower saves an acknowledgement before the report leaves the queue.
 func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	all := trackedReports{}
 	add := func(key any, d delivery, read func() (statement.Report, error)) {
 		if r, known := before[key]; known {
 			all[key] = r
-		} else if r, err := read(); err == nil { // a damaged one is made again
+		} else if r, err := read(); err == nil { // a damaged report is skipped, and so is created again
 			all[key] = trackedReport{r.What, r.Session, r.At, r.Account, d}
 		}
 	}
+
 	o.filesMu.Lock()
 	names, err := o.spool.List(storage.ReportDir)
 	for _, name := range names {
@@ -53,6 +54,7 @@ func (o *outbox) track(before trackedReports) (trackedReports, error) {
 		}
 	}
 	o.filesMu.Unlock()
+
 	positions, unlisted := o.spool.ListSubmitted()
 	for _, at := range positions {
 		add(at, acknowledged, func() (statement.Report, error) { return o.spool.ReadSubmitted(at) })
@@ -60,8 +62,8 @@ func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	return all, errors.Join(err, unlisted)
 }
 
-// deliveryOf returns how far the reports of one kind and session have come. If at is not zero, they must have that time:
-// drills have no session, and a number is used again after a reboot that lost its file.
+// deliveryOf returns the most advanced status among the reports of one kind and session. If at is not zero, their time
+// must match too, because drills have no session, and a session number is reused if a reboot lost its file.
 func (all trackedReports) deliveryOf(what statement.ReportWhat, session string, at statement.Time) (d delivery) {
 	for _, r := range all {
 		if r.what == what && r.session == session && (at == 0 || r.at == at) {
@@ -71,8 +73,8 @@ func (all trackedReports) deliveryOf(what statement.ReportWhat, session string, 
 	return d
 }
 
-// awaitsEnd reports whether brokers expect the end of an entry. They do not for a drill or a gap, unless they were told of
-// the session before its file was removed.
+// awaitsEnd reports whether the brokers expect a report of the session's end. They do not for a drill or a gap report,
+// unless they were told of the session before its file was removed.
 func (all trackedReports) awaitsEnd(start statement.Report) bool {
 	for _, r := range all {
 		if r.what == statement.HostEntered && r.session == start.Session && r.account != "" {
@@ -82,7 +84,7 @@ func (all trackedReports) awaitsEnd(start statement.Report) bool {
 	return start.Account != ""
 }
 
-// lastAcknowledged returns the highest number of an entry that brokers have acknowledged.
+// lastAcknowledged returns the highest session number that the brokers have acknowledged.
 func (all trackedReports) lastAcknowledged() (last uint64) {
 	for _, r := range all {
 		if r.what == statement.HostEntered && r.delivery == acknowledged {

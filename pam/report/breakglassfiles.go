@@ -17,31 +17,31 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// EntryFiles is where enter.sh writes entries without a grant, and where sudo records what custodians do. The zero
-// value has no files.
+// EntryFiles locates the files that enter.sh writes for break-glass and console sessions, and sudo's recordings of
+// custodians. The zero value has no files.
 type EntryFiles struct {
-	Spool      string // one file for each entry, named by its number
-	Spare      string // the same, written while the disk of Spool was full
+	Spool      string // directory with one file per session, named by its number
+	Spare      string // fallback directory, used while the disk of Spool is full
 	Recordings string
 	Cgroups    string // the cgroups in which break-glass sessions run
 
-	// Logs is told the directories of sudo's recordings during a break-glass entry: at each poll while the entry lasts,
-	// and last with isOver. It may be nil.
+	// Logs is called with the directories of sudo's recordings at each poll during a break-glass session, and finally
+	// with isOver. It may be nil.
 	Logs func(entry uint64, dirs []string, isOver bool)
 }
 
-// entry is the content of one file.
+// entry is the parsed file of one break-glass or console session.
 type entry struct {
 	at            statement.Time
 	boot          string
 	process       string // pid and start time of the login
 	service       string // sshd, login, or pim-hostd for a drill
 	account       statement.Account
-	lastRecording uint64   // the number of sudo's last recording when it began
+	lastRecording uint64   // the number of sudo's last recording when the session began
 	items         []string // the items of its report
 }
 
-// entryEnd is what enter.sh wrote at the end of an entry.
+// entryEnd holds the fields that enter.sh wrote when a session ended.
 type entryEnd struct {
 	at            statement.Time
 	lastRecording uint64 // the number of sudo's last recording
@@ -49,7 +49,7 @@ type entryEnd struct {
 
 var errEmptyEntry = errors.New("its file is empty: the disk was full, or somebody erased it")
 
-// readEntry reads an entry; the error of a missing one is fs.ErrNotExist.
+// readEntry reads a session's file. It returns fs.ErrNotExist if the file is missing.
 func (f EntryFiles) readEntry(number uint64) (entry, error) {
 	text, err := f.read(strconv.FormatUint(number, 10))
 	if err != nil {
@@ -58,6 +58,7 @@ func (f EntryFiles) readEntry(number uint64) (entry, error) {
 	if text == "" {
 		return entry{}, errEmptyEntry
 	}
+
 	var e entry
 	for line := range strings.Lines(text) {
 		what, says, _ := strings.Cut(strings.TrimSpace(line), ": ")
@@ -89,7 +90,7 @@ func (f EntryFiles) readEntry(number uint64) (entry, error) {
 	return e, nil
 }
 
-// read prefers Spare to an empty file in Spool, which is all that a full disk takes.
+// read returns a file from Spool, or from Spare if it is missing or empty there. A full disk leaves empty files.
 func (f EntryFiles) read(name string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(f.Spool, name))
 	if len(text) == 0 {
@@ -121,10 +122,10 @@ func (f EntryFiles) saveSpare() error {
 	return nil
 }
 
-// counter reads the file last; 0 if it is damaged.
+// counter parses the content of the file named "last". It returns 0 if the content is damaged.
 func counter(text []byte) uint64 {
 	n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
-	if err != nil { // n is the largest number if the text is larger still
+	if err != nil { // on overflow, ParseUint returns the maximum instead of 0
 		return 0
 	}
 	return n
@@ -136,7 +137,7 @@ func seconds(text string) (statement.Time, error) {
 	return statement.Time(n), err
 }
 
-// custodianItem makes "NAME: SHA256:…" of "TYPE KEY NAME".
+// custodianItem converts "TYPE KEY NAME" to the report item "NAME: SHA256:…".
 func custodianItem(text string) (string, error) {
 	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(text))
 	if err != nil {
@@ -145,7 +146,7 @@ func custodianItem(text string) (string, error) {
 	return statement.ItemCustodian + text[strings.LastIndexByte(text, ' ')+1:] + ": " + ssh.FingerprintSHA256(key), nil
 }
 
-// last returns the highest number that was given to an entry, and whether the file that counts them exists.
+// last returns the highest session number used so far, and whether a valid counter file exists.
 func (f EntryFiles) last() (last uint64, counted bool) {
 	for _, dir := range []string{f.Spool, f.Spare} {
 		if text, err := os.ReadFile(filepath.Join(dir, "last")); err == nil {
@@ -163,8 +164,7 @@ func (f EntryFiles) last() (last uint64, counted bool) {
 	return last, counted
 }
 
-// writeLast writes the number of the last entry, in Spool or, if that fails, in Spare. enter.sh gives the next entry
-// the number after it.
+// writeLast writes the last session number to Spool or, if that fails, to Spare. enter.sh continues counting from it.
 func (f EntryFiles) writeLast(last uint64, disk *storage.Waiter) error {
 	write := func(dir string) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -182,7 +182,7 @@ func (f EntryFiles) writeLast(last uint64, disk *storage.Waiter) error {
 	return nil
 }
 
-// end reports whether an entry has ended. Fields of the end that were not written are zero.
+// end reports whether a session has ended. Fields of left that enter.sh did not write are zero.
 func (f EntryFiles) end(number uint64, e entry, boot string) (left entryEnd, over bool) {
 	if text, err := f.read(fmt.Sprintf("%d.left", number)); err == nil {
 		for line := range strings.Lines(text) {
@@ -198,6 +198,7 @@ func (f EntryFiles) end(number uint64, e entry, boot string) (left entryEnd, ove
 	if e.boot != boot {
 		return left, true
 	}
+
 	for _, tree := range []string{"", "unified", "systemd"} {
 		units, _ := filepath.Glob(filepath.Join(f.Cgroups, tree,
 			fmt.Sprintf("system.slice/pim-breakglass@%d-*.service", number)))
@@ -205,6 +206,7 @@ func (f EntryFiles) end(number uint64, e entry, boot string) (left entryEnd, ove
 			return left, false
 		}
 	}
+
 	var login system.Process
 	if _, err := fmt.Sscan(e.process, &login.PID, &login.Start); err != nil {
 		return left, true
@@ -219,7 +221,7 @@ type Drill struct {
 	Failed []string
 }
 
-// LastDrill finds the last drill among the entries.
+// LastDrill returns the most recent drill in the session files.
 func (f EntryFiles) LastDrill() Drill {
 	last, _ := f.last()
 	for n := last; n > 0; n-- {

@@ -10,14 +10,13 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Reports that wait for a broker have maxWaiting slots, one for each single report. When there are more,
-// reports of what started, ran or was refused are
-// dropped first. Reports of ends stay: those of the closed sessions of one grant are merged into one
-// report that has their number.
+// The queue has maxWaiting slots, one per single report. When it is full, reports of opened sessions, commands and
+// refusals are dropped first. Reports of ends are kept, but those of one grant's closed sessions are merged into a
+// single report with a count.
 
 var errQueueFull = errors.New("the queue of reports is full")
 
-// isKept reports whether a report is not dropped, and others are dropped to make room for it.
+// isKept reports whether this kind of report is kept when the queue is full, at the expense of other kinds.
 func isKept(what statement.ReportWhat) bool {
 	switch what {
 	case statement.SessionOpened, statement.SessionRefused, statement.CommandRan, statement.CommandRequested:
@@ -27,8 +26,8 @@ func isKept(what statement.ReportWhat) bool {
 	}
 }
 
-// keptFactor times maxWaiting is how many reports may wait when none of them can be dropped or merged. Beyond that only
-// entries without a grant are still written: custodians and root make those by hand.
+// keptFactor times maxWaiting is the queue's limit when no report can be dropped or merged. Beyond it, only break-glass
+// and console sessions are still reported, since custodians and root open those by hand.
 const keptFactor = 4
 
 // dropAtOnce is how many reports are dropped at a time: each search reads the whole directory.
@@ -45,13 +44,14 @@ func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 		o.log.Error("dropping reports: too many are waiting for a broker; run pim-hostd doctor", "waiting", o.count)
 	}
 	o.isFull = true
+
 	switch {
 	case isKept(what) && o.count < keptFactor*o.maxWaiting:
 		return o.freeSlots()
 	case what == statement.HostEntered, what == statement.HostLeft:
 		return nil
 	case isKept(what):
-		o.isGap = false // each of these uses a number
+		o.isGap = false // skip a sequence number for every lost report of this kind
 	}
 	return errQueueFull
 }
@@ -59,12 +59,13 @@ func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 // HasRoom reports whether one more report may wait without another being dropped.
 func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
 
-// SaveIfRoom saves reports whose source can hold them back, and returns how many of the first are in the spool. They use
-// only the first quarter of the slots, so none is dropped to make room for them.
+// SaveIfRoom saves reports that the caller can offer again later, and returns how many were saved, counting from the
+// first. They use only the first quarter of the queue, so they never displace other reports.
 func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
-	if o.hasQueued() { // what came earlier has a lower number
+	if o.hasQueued() { // earlier reports must get lower sequence numbers
 		o.Flush()
 	}
+
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
 	reports = reports[:max(0, min(len(reports), o.maxWaiting/4-o.count))]
@@ -76,6 +77,7 @@ func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 			break
 		}
 	}
+
 	if saved > 0 {
 		o.spool.Sync(storage.ReportDir)
 		o.saved.Set()
@@ -89,7 +91,7 @@ func (o *outbox) waiting() int {
 	return o.count
 }
 
-// skipNumber leaves a number out, so that brokers see that a report is missing.
+// skipNumber skips a sequence number, so that the brokers see that a report is missing.
 func (o *outbox) skipNumber() {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
@@ -110,6 +112,7 @@ func (o *outbox) freeSlots() error {
 	if err != nil {
 		return err
 	}
+
 	gone := 0
 	o.count = slotsOf(names)
 	for _, name := range names {
@@ -123,6 +126,7 @@ func (o *outbox) freeSlots() error {
 		gone = gone + 1
 		o.count = o.count - file(name).slots()
 	}
+
 	if gone > 0 {
 		return nil
 	}
@@ -158,6 +162,7 @@ func (o *outbox) mergeClosed(names []string) error {
 		c.names = append(c.names, name)
 		c.count += mergedCount(report.Why)
 	}
+
 	for _, grant := range slices.Sorted(maps.Keys(byGrant)) {
 		if err := o.mergeClosedOf(*byGrant[grant]); err != nil {
 			return err
@@ -166,8 +171,8 @@ func (o *outbox) mergeClosed(names []string) error {
 	return nil
 }
 
-// mergedPrefix begins the text of a report that replaces several. It is a stored format of 0.2.0, whose brokers accept
-// the number in no other field: mergedCount reads it back from the spool.
+// mergedPrefix starts the text of a merged report, and mergedCount parses it back from the queue. The format is fixed
+// by 0.2.0, whose brokers accept the count in no other field.
 const mergedPrefix = "%d sessions of this grant closed"
 
 // mergedCount is how many closed sessions a report stands for.

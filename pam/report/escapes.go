@@ -28,8 +28,8 @@ type escapeWatcher struct {
 	clock  clock.Clock
 	bootID string
 	proc   string               // /proc
-	inUse  func(...broker.Stem) // is told at each sample which grants have sessions
-	begun  clock.Event          // set by each session
+	inUse  func(...broker.Stem) // called at each sample with the grants that have sessions
+	begun  clock.Event          // set whenever a session starts
 
 	mu   sync.Mutex                              // guards seen
 	seen map[broker.Stem]map[system.Process]bool // processes that were in the grant's unit at some sample
@@ -52,6 +52,7 @@ func (w *escapeWatcher) sample(stem broker.Stem, cgroup system.Cgroup) {
 	if err != nil || len(pids) == 0 {
 		return
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.seen[stem] == nil {
@@ -60,6 +61,7 @@ func (w *escapeWatcher) sample(stem broker.Stem, cgroup system.Cgroup) {
 	if len(w.seen[stem])+len(pids) > maxSeen {
 		w.dropDead(stem)
 	}
+
 	for _, pid := range pids {
 		if len(w.seen[stem]) >= maxSeen {
 			return
@@ -125,6 +127,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 	if err != nil {
 		return []string{"unknown: processes: " + hostprivileges.Escape(err.Error())}
 	}
+
 	var items []string
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
@@ -139,12 +142,14 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 		if err != nil || (uid != 0 && !slices.Contains(b.Uids, uid)) {
 			continue
 		}
+
 		group := w.cgroup(pid)
-		// checked first: the rest is read from the memory of the process, which may be mapped from a file system that
-		// never answers
+		// Check the cgroup first. The later checks read the process's memory, which may be mapped from a file system
+		// that hangs.
 		if group == "" || w.endsWithGrant(group) {
 			continue
 		}
+
 		why := w.reason(stem, b, s)
 		if strings.HasPrefix(group, "/system.slice/"+expiry.DHCPScope+string(stem)) {
 			why = "the unit that keeps a restarted DHCP client running"
@@ -167,7 +172,7 @@ func (w *escapeWatcher) endsWithGrant(group string) bool {
 	})
 }
 
-// reason returns what connects a process to a grant; "" when nothing does.
+// reason returns the evidence that links a process to a grant, or "" if there is none.
 func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) string {
 	if w.seen[stem][s.Process] {
 		return "it was in the grant's unit"
@@ -177,6 +182,7 @@ func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) stri
 			return "its session began in the grant's unit"
 		}
 	}
+
 	environ, err := w.readProc(s.PID, "environ")
 	if err == nil && s.Name != "sudo" && slices.Contains(strings.Split(string(environ), "\x00"),
 		fmt.Sprintf("SUDO_UID=%d", b.Holder)) {
@@ -208,7 +214,7 @@ func (w *escapeWatcher) cgroup(pid int) string {
 }
 
 func (w *escapeWatcher) command(s system.Stat) string {
-	line, _ := w.readProc(s.PID, "cmdline") // without it, the name is used
+	line, _ := w.readProc(s.PID, "cmdline") // on error, fall back to the process name
 	words := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
 	if len(line) == 0 {
 		words = []string{s.Name}

@@ -8,13 +8,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A grant may end while its last sudo runs still wait for their lines in sudo's log. Somebody waits for the end, and
-// readers take it to show that all reports of the grant have come. So it is sent at once, marked as ahead, and a second
-// end follows the runs. send.go does the same for an end that overtakes other reports.
+// A grant may end before sudo has logged its last runs. The end must be reported promptly, because somebody is waiting
+// for it, but readers of the audit log take it to mean that the grant's reports are complete. So the end is sent at
+// once, marked as ahead, and sent a second time after the runs. send.go does the same for an end that overtakes other
+// reports.
 //
-// The lines that a killed agent left in the log may be of any grant, so every end waits for them.
+// Log lines that a killed agent left unread may belong to any grant, so every second end waits for them.
 
-// secondEnd is a report that waits for the sudo runs of its grant.
+// secondEnd is the repeated report of a grant's end, held back until the grant's sudo runs are reported.
 type secondEnd struct {
 	grant  broker.Stem
 	report statement.Report
@@ -37,6 +38,7 @@ func (r *sudoRuns) putSecondEnds() {
 	for _, s := range r.sessions {
 		waiting[s.AllowedBy()] = true
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range r.started {
@@ -46,6 +48,7 @@ func (r *sudoRuns) putSecondEnds() {
 	if len(r.lines) == 0 || r.lines[0].Logged.After(r.behind) {
 		r.behind = time.Time{}
 	}
+
 	r.ends = slices.DeleteFunc(r.ends, func(end secondEnd) bool {
 		isDue := !r.isWaiting(end.grant)
 		if isDue {
@@ -58,8 +61,8 @@ func (r *sudoRuns) putSecondEnds() {
 // isWaiting reports whether a grant may have runs that are not reported yet. The caller holds mu.
 func (r *sudoRuns) isWaiting(grant broker.Stem) bool { return r.waiting[grant] || !r.behind.IsZero() }
 
-// finish is for an agent that stops, because the next one would know neither the sessions nor the second ends. No
-// more sessions start, so no line needs to wait for one.
+// finish reports all pending runs and second ends when the agent stops, because a restart would forget them. No more
+// sessions can start, so no log line needs to wait for its session.
 func (r *sudoRuns) finish() {
 	r.pollAt(r.clock.Boot() + maxWait)   // the lines that were read
 	r.pollAt(r.clock.Boot() + 2*maxWait) // the rest of the log

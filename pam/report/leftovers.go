@@ -24,9 +24,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// residueWatcher compares what is privileged on the machine after each grant with what was before, and reports the
-// difference. A process of low priority scans the machine, one scan at a time. Grants that close meanwhile are compared
-// with the next scan. Only run writes the spool's directory of snapshots.
+// residueWatcher reports the changes that a grant leaves behind (its residue), by comparing scans of the host's
+// privileged files from before and after the grant. Scans run one at a time in a low-priority process, and a grant that
+// closes during one waits for the next. Only run writes to the directory of snapshots.
 type residueWatcher struct {
 	Config
 	out     *outbox
@@ -35,55 +35,56 @@ type residueWatcher struct {
 	wake    clock.Event
 
 	mu        sync.Mutex                // guards the six fields below; never held during a scan or a write
-	baselines map[broker.Stem]*baseline // by grant, from when it opens until its residue is reported
+	baselines map[broker.Stem]*baseline // by grant, from when it opens until its changes are reported
 	dirty     map[broker.Stem]bool      // baselines that changed since they were saved
 	ended     map[broker.Stem]bool
-	scanDue   bool        // for example because a grant opened since the last scan began
+	scanDue   bool        // a scan was requested, for example because a grant opened
 	last      snapshotRef // the newest snapshot; its Hash is empty before the first
-	asRoot    []uint32    // of the accounts that had a way to root at that scan
+	asRoot    []uint32    // uids of the accounts that could become root at that scan
 
 	// only run uses these
 	failures int // scans that failed since the last that succeeded
 	standing reportedPrivileges
 }
 
-// snapshotRef identifies a snapshot in the spool.
+// snapshotRef identifies a saved scan in the state directory.
 type snapshotRef struct {
-	Hash      string    `json:"print,omitzero"` // of its content; "": there is none
+	Hash      string    `json:"print,omitzero"` // hash of the content; "" if there is no snapshot
 	At        time.Time `json:"at,omitzero"`
 	Enforcing bool      `json:"enforcing"`
 }
 
-// baseline is what was privileged when a grant opened. It is in the spool until the residue of the grant is reported.
+// baseline describes the host's privileges when a grant opened. It stays on disk until the changes that the grant left
+// behind are reported.
 type baseline struct {
-	// the last scan before it opened: it has no change that was made under the grant
+	// Before is the last scan before the grant opened, so it contains none of the grant's changes.
 	Before snapshotRef   `json:"before"`
-	First  snapshotRef   `json:"first"` // the first scan after that: changes up to then may be older than the grant
+	First  snapshotRef   `json:"first"` // the first scan after the grant opened; changes in it may predate the grant
 	Opened time.Time     `json:"opened"`
 	Boot   string        `json:"boot"`           // boot id
-	Since  int64         `json:"since"`          // boottime in nanoseconds at which it opened
+	Since  int64         `json:"since"`          // boottime in nanoseconds at which the grant opened
 	With   []broker.Stem `json:"with,omitempty"` // other grants that were open at the same time
 	Person string        `json:"person"`
-	Uids   []uint32      `json:"uids"` // of the accounts that it gives
+	Uids   []uint32      `json:"uids"` // the accounts that the grant gives access to
 	Holder uint32        `json:"holder"`
 
-	grant       *broker.Grant // nil until this agent has opened it
+	grant       *broker.Grant // nil until this agent process has opened the grant
 	reach       *reach
-	others      map[broker.Stem]*reach // of With
+	others      map[broker.Stem]*reach // the reach of each grant in With
 	idleAtFirst bool                   // nothing had run under the grant when the scan First ended
 }
 
 const (
-	// maxSnapshotAge is the greatest age of the last scan; after that a new one is made, so that the next grant has a
-	// recent one to start from.
+	// maxSnapshotAge is how old the last scan may get before it is repeated, so that the next grant has a recent
+	// baseline.
 	maxSnapshotAge = time.Hour
 	// settlePause is how long a scan waits for more grants to end.
 	settlePause = time.Second
 	// maxPause is the longest time between two checks whether a scan is due.
 	maxPause = 30 * time.Second
-	// pauseFactor is how much longer than a scan the pause after it is, up to maxPause.
+	// pauseFactor times a scan's duration is the pause after the scan, up to maxPause.
 	pauseFactor = 2
-	// maxScanFailures is how often a scan may fail before the residue of grants is reported as unknown.
+	// maxScanFailures is how many scans in a row may fail before a grant's changes are reported as unknown.
 	maxScanFailures = 5
 	maxWith         = 64
 )
@@ -97,51 +98,55 @@ func newResidueWatcher(c Config, out *outbox) *residueWatcher {
 	return w
 }
 
-// watchedGrants lists the grants whose residue is still to be reported.
+// watchedGrants lists the grants whose changes have not been reported yet.
 func (w *residueWatcher) watchedGrants() []broker.Stem {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Collect(maps.Keys(w.baselines))
 }
 
-// grantOpened notes that a grant was opened on this host. It writes nothing to disk, because the caller must not wait
-// for one.
+// grantOpened notes that a grant was opened on this host. It writes nothing, because the caller must not wait for the
+// disk.
 func (w *residueWatcher) grantOpened(g broker.Grant) {
 	if w.Scan == nil {
 		return
 	}
+
 	b := &baseline{Opened: w.Clock.Wall().UTC(), Boot: w.BootID, Since: int64(w.Clock.Boot()), Person: string(g.Person)}
 	b.grant = &g
 	b.Uids, b.Holder = w.uidsOf(g)
-	// A job that cron starts gets a grant's groups without a session.
+	// A grant with groups never counts as idle, because a cron job gets the groups without a session.
 	b.reach = b.newReach(len(g.Groups) == 0)
 	b.others = map[broker.Stem]*reach{}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	b.widenToRoot(w.asRoot)
 	delete(w.ended, g.Stem)
 	if w.baselines[g.Stem] != nil {
 		w.baselines[g.Stem].grant = &g
-		w.widen(g.Stem, b.reach.uids) // it was open already
+		w.widen(g.Stem, b.reach.uids) // the grant was already open
 		return
 	}
+
 	b.Before = w.last
 	for stem, other := range w.baselines {
-		// also with a grant that has ended: there was no scan between the two
+		// Ended grants count as overlapping too, because no scan separates them from this grant.
 		if len(b.With) < maxWith && len(other.With) < maxWith {
 			b.With, other.With = append(b.With, stem), append(other.With, g.Stem)
 			b.others[stem], other.others[g.Stem] = other.reach, b.reach
 			w.dirty[stem] = true
 		}
 	}
+
 	w.baselines[g.Stem] = b
 	w.dirty[g.Stem] = true
 	w.scanDue = true
 	w.wake.Set()
 }
 
-// widen adds to a grant's baseline what the grant gives now, for example an account that did not exist at first. The
-// caller holds mu.
+// widen adds uids to a grant's baseline, for example that of an account that did not exist at first. The caller holds
+// mu.
 func (w *residueWatcher) widen(stem broker.Stem, uids []uint32) {
 	b := w.baselines[stem]
 	for _, uid := range uids {
@@ -153,7 +158,8 @@ func (w *residueWatcher) widen(stem broker.Stem, uids []uint32) {
 	}
 }
 
-// lookUpAgain widens grants by accounts that were not found when they opened, as while a directory is down.
+// lookUpAgain adds the accounts that could not be resolved when the grants opened, for example because a directory
+// server was down.
 func (w *residueWatcher) lookUpAgain(stems []broker.Stem) {
 	for _, stem := range stems {
 		w.mu.Lock()
@@ -185,8 +191,8 @@ func (w *residueWatcher) grantClosed(stem broker.Stem) {
 	}
 }
 
-// uidsOf resolves the accounts that a grant gives, and its holder's. A group counts as root, because nobody knows what
-// it opens.
+// uidsOf returns the uids of the accounts that a grant gives, and the uid of its holder. Any group counts as root,
+// because the agent cannot know what a group allows.
 func (w *residueWatcher) uidsOf(g broker.Grant) (given []uint32, holder uint32) {
 	accounts := slices.Clone(g.Accounts)
 	for _, rule := range g.Sudo {
@@ -195,11 +201,13 @@ func (w *residueWatcher) uidsOf(g broker.Grant) (given []uint32, holder uint32) 
 	if len(g.Groups) > 0 {
 		given = []uint32{0}
 	}
+
 	for _, account := range accounts {
 		if uid, err := w.Lookup(account); err == nil && !slices.Contains(given, uid) {
 			given = append(given, uid)
 		}
 	}
+
 	holder, err := w.Lookup(g.Account)
 	if err != nil {
 		holder = nobody
@@ -207,10 +215,10 @@ func (w *residueWatcher) uidsOf(g broker.Grant) (given []uint32, holder uint32) 
 	return given, holder
 }
 
-// nobody is the uid of no account.
+// nobody is a uid that no account has.
 const nobody = ^uint32(0)
 
-// load reads what an earlier agent did not finish. The residue of a grant whose baseline is damaged is reported as
+// load reads the baselines from the agent's previous run. If a grant's baseline is damaged, its changes are reported as
 // unknown.
 func (w *residueWatcher) load() {
 	idle := w.takeIdle()
@@ -229,7 +237,7 @@ func (w *residueWatcher) load() {
 			var b baseline
 			err = statement.DecodeStrict(data, &b)
 			if err != nil {
-				b.Uids = []uint32{0} // what the grant gave is not known
+				b.Uids = []uint32{0} // the grant's accounts are unknown, so assume root
 			}
 			b.reach = b.newReach(slices.Contains(idle, broker.Stem(stem)))
 			b.others = map[broker.Stem]*reach{}
@@ -239,6 +247,7 @@ func (w *residueWatcher) load() {
 			w.Log.Error("a saved privilege scan is damaged", "file", name, "error", err)
 		}
 	}
+
 	for _, b := range w.baselines {
 		for _, stem := range b.With {
 			if other := w.baselines[stem]; other != nil {
@@ -275,13 +284,14 @@ func (w *residueWatcher) due() bool {
 		w.Clock.Wall().Sub(w.last.At).Abs() > maxSnapshotAge
 }
 
-// compare scans once and reports the residue of the grants that ended before it.
+// compare runs one scan, and reports the changes left behind by the grants that ended before it.
 func (w *residueWatcher) compare(ctx context.Context) {
 	w.mu.Lock()
 	ended := slices.Sorted(maps.Keys(w.ended)) // grants that end from now on are compared with the next scan
 	opened := slices.Collect(maps.Keys(w.baselines))
 	w.scanDue = false
 	w.mu.Unlock()
+
 	w.lookUpAgain(opened)
 	w.saveBaselines()
 	found, err := w.Scan(ctx)
@@ -309,9 +319,11 @@ func (w *residueWatcher) compare(ctx context.Context) {
 		w.noteWaysToRoot(found)
 		w.reportStanding(found)
 	}
+
 	for _, stem := range ended {
 		w.report(stem, found, err)
 	}
+
 	w.mu.Lock()
 	for _, stem := range opened {
 		if b := w.baselines[stem]; err == nil && b != nil && b.First.Hash == "" {
@@ -321,22 +333,24 @@ func (w *residueWatcher) compare(ctx context.Context) {
 		}
 	}
 	for stem, b := range w.baselines {
-		// it opened during the very first scan
+		// A grant that opened during the very first scan has no other baseline.
 		if err == nil && b.Before.Hash == "" && b.First.Hash == "" {
 			b.First = now
 			w.dirty[stem] = true
 		}
 	}
 	w.mu.Unlock()
+
 	w.saveBaselines()
 	w.removeUnusedSnapshots()
 }
 
-// report reports what remains after a grant, and removes its baseline.
+// report reports the changes that a grant left behind, and removes its baseline.
 func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown error) {
 	w.mu.Lock()
 	b := *w.baselines[stem]
 	w.mu.Unlock()
+
 	found, gaps := w.changes(b, after, unknown)
 	enforced := cmp.Or(b.Before, b.First).Enforcing && w.agent.IsEnforcing()
 	own, others := w.attribute(b, enforced, found, w.escapes.find(stem, b), gaps)
@@ -348,6 +362,7 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 		w.Log.Warn("CHANGES LEFT BEHIND: privileged files changed during a grant, but that grant did not change them", "grant", stem.Grant(),
 			"items", w.put(stem, others))
 	}
+
 	w.mu.Lock()
 	delete(w.baselines, stem)
 	delete(w.ended, stem)
@@ -357,7 +372,7 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	w.Spool.Discard(storage.PrivilegesDir, string(stem)+".base")
 }
 
-// put reports residue, and returns the report's items.
+// put queues a report of changes left behind, and returns the report's items.
 func (w *residueWatcher) put(stem broker.Stem, r hostprivileges.Residue) []string {
 	items := limitItems(r.Items(statement.MaxItems))
 	w.out.Put(statement.Report{What: statement.ResidueFound, Grant: string(stem.Grant()), Service: "pim-hostd",
@@ -379,12 +394,14 @@ func (w *residueWatcher) changes(b baseline, after privileges.Scan, unknown erro
 	case err != nil:
 		before = first
 	}
+
 	late := map[string]bool{}
 	if errFirst == nil {
 		for _, c := range after.Since(first) {
 			late[c.Subject] = true
 		}
 	}
+
 	for _, c := range after.Since(before) {
 		f := finding{c, c.Line(), errFirst == nil && !late[c.Subject]}
 		if f.early {
@@ -420,8 +437,7 @@ func limitItems(items []string) []string {
 	return out
 }
 
-// saveSnapshot writes a snapshot into the spool. The hash of its content is its name, so that equal snapshots are
-// stored once.
+// saveSnapshot saves a scan under the hash of its content, so that equal scans are stored once.
 func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error) {
 	p := found.Snapshot
 	content := p
@@ -431,6 +447,7 @@ func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error
 	if err != nil {
 		return snapshotRef{}, err
 	}
+
 	now := snapshotRef{Hash: statement.HashOf(states).String(), At: p.At, Enforcing: found.Enforcing}
 	if !w.Spool.Has(storage.PrivilegesDir, now.Hash+".print") {
 		if err := w.Spool.PutJSON(p, storage.PrivilegesDir, now.Hash+".print"); err != nil {
@@ -449,7 +466,7 @@ func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 	return p, err
 }
 
-// LastSnapshot returns the newest snapshot that an agent saved in a spool, or the zero value.
+// LastSnapshot returns the newest scan saved in a state directory, or the zero value.
 func LastSnapshot(spoolDir string) privileges.Snapshot {
 	read := func(name string, into any) bool {
 		data, err := os.ReadFile(filepath.Join(spoolDir, storage.PrivilegesDir, name))
@@ -463,7 +480,7 @@ func LastSnapshot(spoolDir string) privileges.Snapshot {
 	return p
 }
 
-// saveBaselines writes changed baselines into the spool, for the next agent.
+// saveBaselines saves the changed baselines, so that they survive a restart.
 func (w *residueWatcher) saveBaselines() {
 	w.mu.Lock()
 	changed := map[broker.Stem]baseline{}
@@ -472,6 +489,7 @@ func (w *residueWatcher) saveBaselines() {
 	}
 	clear(w.dirty)
 	w.mu.Unlock()
+
 	for stem, b := range changed {
 		if data, err := json.Marshal(b); err == nil {
 			w.Spool.Keep(data, storage.PrivilegesDir, string(stem)+".base")
@@ -491,6 +509,7 @@ func (w *residueWatcher) removeUnusedSnapshots() {
 		used[b.First.Hash] = true
 	}
 	w.mu.Unlock()
+
 	names, err := w.Spool.List(storage.PrivilegesDir)
 	for _, name := range names {
 		if print, is := strings.CutSuffix(name, ".print"); is && !used[print] {

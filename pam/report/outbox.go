@@ -21,11 +21,11 @@ import (
 const (
 	reportLife = 30 * statement.Day     // how long brokers accept a report
 	batchPause = time.Second            // how long a report waits for others that are saved with it
-	saveAt     = 4 * statement.MaxBatch // so many reports in the queue wait no longer
+	saveAt     = 4 * statement.MaxBatch // queue length at which reports are saved without waiting
 )
 
-// outbox numbers each report, signs it with the host's identity, and holds it in the spool until a broker has taken it.
-// Reports first wait in a bounded queue, and are signed and saved together.
+// outbox numbers each report, signs it with the host's identity key, and keeps it on disk until a broker has accepted
+// it. Reports first wait in a bounded queue in memory, and are signed and saved together.
 type outbox struct {
 	host   Host
 	signer ssh.Signer
@@ -33,17 +33,17 @@ type outbox struct {
 	clock  clock.Clock
 	log    *slog.Logger
 
-	maxQueued  int // reports that wait to be signed; those that must not be lost may be half as many again
+	maxQueued  int // limit on unsigned reports; 50% higher for the kinds that isKept selects
 	maxWaiting int // slots for reports that wait for a broker; see capacity.go
-	maxRefused int // reports that brokers refused, and that stay on disk
+	maxRefused int // limit on the refused reports that are kept on disk
 
-	logged   *clock.Throttle // so that no loop floods the journal or the record
+	logged   *clock.Throttle // keeps loops from flooding the journal or the audit log
 	refusals refusalLimiter
 
 	queued      clock.Event // the queue holds a report
 	saveNow     clock.Event // the queue holds a report that must not wait for its batch
-	saved       clock.Event // the spool holds a report that no broker has
-	urgentSaved atomic.Bool // an urgent report came into the spool since it was last listed
+	saved       clock.Event // a saved report is ready to send
+	urgentSaved atomic.Bool // an urgent report was saved since the directory was last listed
 
 	flushMu sync.Mutex // held while the queue is saved, so that an earlier report has a lower number
 
@@ -55,7 +55,7 @@ type outbox struct {
 
 	filesMu sync.Mutex // guards the spool's directory of reports, their numbers, and the fields below
 	count   int        // slots that the files in that directory take
-	isFull  bool       // it was logged that there is no room
+	isFull  bool       // the full queue has been logged already
 	isGap   bool       // the last number that was used has no report
 	shares  map[statement.Account]*share
 
@@ -63,7 +63,7 @@ type outbox struct {
 
 	// Only the goroutine of Send uses these.
 	sums       sums
-	renumbered int // how often since a broker last accepted a report
+	renumbered int // calls of renumber since a broker last accepted a report
 }
 
 func newOutbox(c Config) (*outbox, error) {
@@ -76,10 +76,12 @@ func newOutbox(c Config) (*outbox, error) {
 			return nil, err
 		}
 	}
+
 	names, err := c.Spool.List(storage.ReportDir)
 	if err != nil {
 		return nil, err
 	}
+
 	o := &outbox{
 		host: c.Host, signer: signer, spool: c.Spool, clock: c.Clock, log: c.Log,
 		maxQueued: 32768, maxWaiting: 8192, maxRefused: 1024,
@@ -88,6 +90,7 @@ func newOutbox(c Config) (*outbox, error) {
 		saved: clock.NewEvent(), count: slotsOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
 	}
 	o.unused.Store(o.sums.Unused)
+
 	o.inherited = inheritQueues(c.Spool)
 	if len(o.inherited) > 0 { // saving them here would delay the start on a slow disk
 		o.queued.Set()
@@ -101,6 +104,7 @@ func (o *outbox) Put(report statement.Report) {
 	if o.host.IsRemoved() {
 		return
 	}
+
 	o.queueMu.Lock()
 	if o.queue == nil {
 		o.queue = &queue{copy: o.spool.NewQueueCopy()}
@@ -112,9 +116,10 @@ func (o *outbox) Put(report statement.Report) {
 	}
 	isLong := len(o.queue.reports) >= saveAt
 	o.queueMu.Unlock()
+
 	o.queued.Set()
 	switch report.What {
-	case statement.GrantEnded, statement.CommandRequested, statement.HostReady: // a person waits for it
+	case statement.GrantEnded, statement.CommandRequested, statement.HostReady: // a user is waiting for these
 		o.saveNow.Set()
 	default:
 		if isLong {
@@ -123,14 +128,14 @@ func (o *outbox) Put(report statement.Report) {
 	}
 }
 
-// hasQueued reports whether any report is not in the spool yet. That includes those that a Flush is still saving.
+// hasQueued reports whether any report is not saved yet, including those that a Flush is still saving.
 func (o *outbox) hasQueued() bool {
 	o.queueMu.Lock()
 	defer o.queueMu.Unlock()
 	return o.queue != nil || len(o.inherited) > 0 || o.isSaving
 }
 
-// saveBatches empties the queue until ctx ends, and saves what the disk refused as soon as it can.
+// saveBatches saves queued reports until ctx ends. It also retries failed disk writes regularly.
 func (o *outbox) saveBatches(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
@@ -148,7 +153,7 @@ func (o *outbox) saveBatches(ctx context.Context) {
 	}
 }
 
-// Flush signs all queued reports, and returns when they are in the spool.
+// Flush signs all queued reports, and returns once they are saved.
 func (o *outbox) Flush() {
 	o.flushMu.Lock()
 	defer o.flushMu.Unlock()
@@ -161,15 +166,17 @@ func (o *outbox) Flush() {
 	o.inherited = nil
 	o.isSaving = len(queues) > 0
 	o.queueMu.Unlock()
+
 	for _, q := range queues {
 		if q.dropped > 0 {
 			o.log.Error("lost reports: they came faster than they could be saved, or the agent was killed while /run was full",
 				"at_least", q.dropped)
-			o.skipNumber() // first, because the end of their grant may be among the reports
+			o.skipNumber() // the gap must come before any end of the lost reports' grant
 		}
 		o.saveQueue(q)
 		q.copy.Remove()
 	}
+
 	o.spool.Sync(storage.ReportDir)
 	o.queueMu.Lock()
 	o.isSaving = false
@@ -186,6 +193,7 @@ func (o *outbox) saveQueue(q *queue) {
 		}
 		q.note(line)
 	}
+
 	groups := o.groupsOf(q.reports)
 	for i, g := range groups {
 		o.logSessions(g.reports)
@@ -203,8 +211,8 @@ func (o *outbox) saveQueue(q *queue) {
 	}
 }
 
-// logSessions is the only place where sessions are logged: a line at each start would wake the journal beside every
-// sudo.
+// logSessions logs opened and closed sessions. This is done here and not when a session starts, which would wake
+// journald during every sudo run.
 func (o *outbox) logSessions(reports []statement.Report) {
 	for _, r := range reports {
 		if r.What == statement.SessionOpened || r.What == statement.SessionClosed {
@@ -214,7 +222,7 @@ func (o *outbox) logSessions(reports []statement.Report) {
 	}
 }
 
-// writeUnlessFull is writeSingle for a report that may find no room, which is no error.
+// writeUnlessFull is like writeSingle, but if the queue is full it drops the report, leaves a gap and returns nil.
 func (o *outbox) writeUnlessFull(report statement.Report, coming int) error {
 	err := o.checkShare(report)
 	if err == nil {
@@ -230,7 +238,7 @@ func (o *outbox) writeUnlessFull(report statement.Report, coming int) error {
 	return o.writeSingle(report, coming)
 }
 
-// writeSingle is write for a new report that is in no batch.
+// writeSingle completes and writes a report that is not part of a batch.
 func (o *outbox) writeSingle(report statement.Report, coming int) error {
 	report, err := o.completed(report)
 	if err != nil {
@@ -239,15 +247,15 @@ func (o *outbox) writeSingle(report statement.Report, coming int) error {
 	return o.write(report, coming, "")
 }
 
-// completed returns a report with all that it needs to be signed, but for its number.
+// completed returns the report with every field that signing needs filled in, except the sequence number.
 func (o *outbox) completed(report statement.Report) (_ statement.Report, err error) {
 	report.Head, err = o.host.NewHead(statement.KindReport, reportLife)
 	report.Log, report.Epoch = o.host.SeenRecord()
 	return tidied(report, report.Created), err
 }
 
-// tidied mends what would keep a report from being signed, and so leave a gap: a source without a time, or any text
-// as the reason.
+// tidied fills in a missing time and sanitises the reason. Either could otherwise prevent the report from being signed,
+// which would leave a gap.
 func tidied(report statement.Report, now statement.Time) statement.Report {
 	if report.At <= 0 {
 		report.At = now
@@ -256,8 +264,8 @@ func tidied(report statement.Report, now statement.Time) statement.Report {
 	return report
 }
 
-// write numbers and signs a report and writes it into the spool, with a mark in its name. coming is how many are about
-// to be written, with this one. The caller holds filesMu.
+// write numbers, signs and saves a report, adding mark to its file name. coming is the number of reports about to be
+// written, including this one. The caller holds filesMu.
 func (o *outbox) write(report statement.Report, coming int, mark string) error {
 	report.Sequence = o.spool.NextSequence(coming)
 	o.isGap = true

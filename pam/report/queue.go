@@ -10,20 +10,20 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Reports wait for up to a second before they are signed. So that killing the agent loses none, each is appended to a copy
-// in /run. Before reports are written into the spool, the copy also gets the number that they are about to take. The next
-// agent knows which numbers were used, and so saves exactly the reports that are missing.
+// Reports wait for up to a second before they are signed. Each is appended to a copy in /run, so that killing the agent
+// loses none. Just before reports are saved, their sequence number is appended to the copy too. A restarted agent knows
+// which numbers were used, and so saves exactly the missing reports.
 
-// queue is reports that are saved together.
+// queue holds unsigned reports that will be saved together.
 type queue struct {
 	reports   []statement.Report
-	positions []int // of each report in the copy
-	dropped   int   // how many more came, and are lost
+	positions []int // the position of each report in the copy
+	dropped   int   // the number of reports lost
 	copy      *storage.QueueCopy
 }
 
-// queueLine is one line of a queue's copy: a report, or the positions of those that take a number. A later line for a
-// number replaces an earlier one.
+// queueLine is one line of a queue's copy. It holds either a report, or a sequence number with the positions of the
+// reports that get it. A later line for the same number replaces an earlier one.
 type queueLine struct {
 	Report    *statement.Report `json:"report,omitzero"`
 	Number    uint64            `json:"number,omitzero"`
@@ -38,7 +38,7 @@ func (q *queue) add(report statement.Report, now statement.Time) {
 	q.note(queueLine{Report: &report})
 }
 
-// drop counts a report for which there is no room. The next agent then leaves a gap too.
+// drop counts a report that does not fit. It abandons the copy, so that a restarted agent leaves a gap too.
 func (q *queue) drop() {
 	q.dropped++
 	q.copy.Abandon()
@@ -58,7 +58,7 @@ func inheritQueues(spool *storage.Spool) (queues []*queue) {
 	for _, c := range spool.QueueCopies() {
 		q, unused := parseQueue(c.Read(), spool.LastSequence())
 		q.copy = c
-		for _, number := range unused { // another report may take it
+		for _, number := range unused { // clear the number's positions, because another report may get it
 			q.note(queueLine{Number: number})
 		}
 		queues = append(queues, q)
@@ -66,12 +66,14 @@ func inheritQueues(spool *storage.Spool) (queues []*queue) {
 	return queues
 }
 
-// parseQueue returns the reports of a copy that took no number up to lastUsed, and the higher numbers that the copy names.
+// parseQueue returns the unsaved reports of a copy: those without a sequence number up to lastUsed. It also returns the
+// numbers above lastUsed that the copy mentions.
 func parseQueue(data []byte, lastUsed uint64) (q *queue, unused []uint64) {
 	q = &queue{}
 	if len(data) == 0 {
 		q.dropped++
 	}
+
 	var reports []statement.Report
 	numbered := map[uint64][]int{}
 	for text := range bytes.Lines(bytes.TrimPrefix(data, []byte{'\n'})) {
@@ -85,6 +87,7 @@ func parseQueue(data []byte, lastUsed uint64) (q *queue, unused []uint64) {
 			numbered[line.Number] = line.Positions
 		}
 	}
+
 	isSaved := map[int]bool{}
 	for number, positions := range numbered {
 		if number > lastUsed {
@@ -95,6 +98,7 @@ func parseQueue(data []byte, lastUsed uint64) (q *queue, unused []uint64) {
 			isSaved[position] = true
 		}
 	}
+
 	for position, report := range reports {
 		if !isSaved[position] {
 			q.reports = append(q.reports, report)

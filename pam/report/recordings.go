@@ -20,7 +20,8 @@ func recordingNumber(text string) (uint64, error) {
 	return strconv.ParseUint(strings.ReplaceAll(strings.TrimSpace(text), "/", ""), 36, 63)
 }
 
-// recordingDirs returns the directories of sudo's recordings after one number and up to another; 0 means up to the last.
+// recordingDirs returns the directories of sudo's recordings with numbers in (after, last]. If last is 0, there is no
+// upper limit.
 func (f EntryFiles) recordingDirs(after, last uint64) (dirs []string, err error) {
 	err = filepath.WalkDir(f.Recordings, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || d.Name() != "log" {
@@ -36,14 +37,14 @@ func (f EntryFiles) recordingDirs(after, last uint64) (dirs []string, err error)
 	return dirs, err
 }
 
-// recordings returns an item for each of sudo's recordings after one number and up to another; 0 means up to the
-// last. A recording is a directory. Its hash is that of its files joined together, as `cat PATH/* | sha256sum` prints
-// it.
+// recordings returns a report item for each of sudo's recordings with a number in (after, last]. If last is 0, the
+// range ends at the newest. A recording is a directory, and its hash is the one that `cat PATH/* | sha256sum` prints.
 func (f EntryFiles) recordings(after, last uint64) []string {
 	if last == 0 {
 		text, _ := os.ReadFile(filepath.Join(f.Recordings, "seq"))
 		last, _ = recordingNumber(string(text))
 	}
+
 	var items []string
 	dirs, err := f.recordingDirs(after, last)
 	for _, dir := range dirs {
@@ -51,6 +52,7 @@ func (f EntryFiles) recordings(after, last uint64) []string {
 		items = append(items, statement.ItemRecording+dir+": "+sum)
 		err = cmp.Or(err, unread)
 	}
+
 	missing := uint64(0)
 	if last > after {
 		missing = last - after - uint64(len(items))

@@ -12,8 +12,8 @@ import (
 
 const (
 	refusalPause = time.Minute // the same refusal is reported at most this often
-	maxRefusals  = 10          // of one account that are reported within refusalPause
-	maxAccounts  = 1024        // whose refusals are counted; with more, all start again
+	maxRefusals  = 10          // refusals reported per account within refusalPause
+	maxAccounts  = 1024        // accounts tracked; beyond this, all counts are reset
 )
 
 // putRefusal reports a refusal, unless there were too many like it.
@@ -23,7 +23,7 @@ func (o *outbox) putRefusal(service string, account statement.Account, grant bro
 	}
 	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: o.clock.Now(),
 		Why: why}
-	if account != "" && !account.IsPlain() { // no policy need have the name, so brokers may be too old to read it
+	if account != "" && !account.IsPlain() { // older brokers may reject such a name, which need not come from any policy
 		report.Account = ""
 		report.Why = string(account) + ": " + why
 	}
@@ -33,8 +33,8 @@ func (o *outbox) putRefusal(service string, account statement.Account, grant bro
 	o.Put(report)
 }
 
-// refusalLimiter keeps refusals, which anybody can cause, from filling the record. It limits those of each account too,
-// because some quote what the person typed and so differ each time.
+// refusalLimiter keeps refusals, which anybody can cause, from filling the audit log. Besides suppressing repeats, it
+// has a limit per account, because some refusals quote what the user typed and so differ each time.
 type refusalLimiter struct {
 	clock clock.Clock
 	same  *clock.Throttle
@@ -43,8 +43,9 @@ type refusalLimiter struct {
 	reported map[statement.Account][]time.Duration // boottimes of an account's last refusals
 }
 
-// allow reports whether a refusal may be reported now, and then counts it. One under a grant also stands for the same
-// without a grant, because sshd asks several times for one login. It does not stand for that of another grant.
+// allow reports whether a refusal may be reported now, and if so counts it. A refusal under a grant also suppresses the
+// same refusal without a grant, because sshd asks several times per login. It does not suppress one under another
+// grant.
 func (l *refusalLimiter) allow(account statement.Account, grant broker.Stem, why string) bool {
 	key := string(account) + "\x00" + why
 	isRepeat := l.same.Recently(key, refusalPause)
@@ -54,6 +55,7 @@ func (l *refusalLimiter) allow(account statement.Account, grant broker.Stem, why
 	if isRepeat {
 		return false
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.reported == nil || len(l.reported) >= maxAccounts {

@@ -21,10 +21,9 @@ import (
 
 // Host is the host in whose name reports are signed.
 type Host interface {
-	// NewHead begins a statement by this host.
+	// NewHead returns the header for a new signed message from this host.
 	NewHead(kind statement.Kind, life statement.Seconds) (statement.Head, error)
-	// SeenRecord returns the newest head of the brokers' record that this host has verified, and the newest epoch
-	// that it knows.
+	// SeenRecord returns the newest audit log head that this host has verified, and the newest epoch that it knows.
 	SeenRecord() (statement.LogHead, uint64)
 	// IsRemoved reports whether an operator removed the host: then no broker accepts its reports.
 	IsRemoved() bool
@@ -32,11 +31,11 @@ type Host interface {
 	AccountOf(grant string) statement.Account
 	// BrokerRules is the version of the rules by which brokers decide; 0 while it is not known.
 	BrokerRules() int64
-	// HasDailyBudget reports whether the policy gives hosts one.
+	// HasDailyBudget reports whether the policy limits a host's reports per day.
 	HasDailyBudget() bool
 }
 
-// Agent is what Run and Watch read of the agent.
+// Agent is the agent's state that Run and Watch need.
 type Agent interface {
 	Policy() *policy.Document
 	IsEnforcing() bool
@@ -50,8 +49,8 @@ type Agent interface {
 	HasWindowFile(broker.Stem) bool
 }
 
-// Config is the machine as a Reporter sees it. The fields up to Log are needed. Each of those after RunDir names a source
-// of reports, which is not watched if the field is empty.
+// Config holds a Reporter's dependencies. The fields up to Log are required. Those after RunDir configure sources of
+// reports, and a source whose field is empty is not watched.
 type Config struct {
 	Host     Host
 	Identity crypto.Signer
@@ -59,8 +58,8 @@ type Config struct {
 	Clock    clock.Clock
 	Log      *slog.Logger
 
-	// RunDir is where reports wait for the next agent while the disk refuses them. Without it they wait only in memory,
-	// and their loss leaves no gap.
+	// RunDir holds copies of the reports that are not on disk, so that they survive a restart of the agent. If it is
+	// empty, they are kept only in memory, and their loss leaves no gap.
 	RunDir string
 
 	SudoLog string // the file to which sudo logs what runs under grants
@@ -77,7 +76,7 @@ type Config struct {
 	Accepted func() []hostprivileges.Privilege // the findings that root accepts
 }
 
-// Reporter makes reports of what the agent hands over and of what it watches itself. No method but Flush and Send waits
+// Reporter creates reports from the agent's calls and from the sources that it watches itself. Only Flush and Send wait
 // for a disk or a broker.
 type Reporter struct {
 	*outbox
@@ -117,8 +116,8 @@ func (r *Reporter) Close() {
 	r.spool.EndReports()
 }
 
-// Watch reports entries, residue and standing privileges until ctx ends. It may take a while to return, because it
-// waits for the programs that it has started.
+// Watch reports break-glass and console sessions, changes left behind by grants, and standing privileges until ctx
+// ends. It may take a while to return, because it waits for the programs that it has started.
 func (r *Reporter) Watch(ctx context.Context, a Agent) {
 	r.entries.agent, r.residue.agent, r.residue.escapes.agent = a, a, a
 	var tasks sync.WaitGroup
@@ -156,13 +155,13 @@ func (r *Reporter) Refused(service string, account statement.Account, grant brok
 }
 
 // Ended reports that a grant is over on this host, and how many sessions and processes ended with it. The brokers then
-// count this host as done, and the person who revoked the grant waits for that.
+// count this host as done, which the user who revoked the grant is waiting for.
 func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
 	r.sudoRuns.putEnd(grant, statement.Report{What: statement.GrantEnded, Grant: string(grant.Grant()), Service: "pim-hostd",
 		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes, Extra: statement.NotesExtra(notes)})
 }
 
-// levelAlert is the level of what a person is to look at at once: journald's alert.
+// levelAlert is the log level for events that need immediate attention. It maps to journald's alert priority.
 const levelAlert = slog.LevelError + 4
 
 // GrantOpening writes an alert to the journal if the grant raises one. The agent calls it before
@@ -174,10 +173,11 @@ func (r *Reporter) GrantOpening(g broker.Grant, under *policy.Document) {
 	}
 }
 
-// GrantOpened notes from when on changes to what is privileged count as the residue of a grant.
+// GrantOpened starts tracking the privileged changes that a grant may leave behind.
 func (r *Reporter) GrantOpened(g broker.Grant) { r.residue.grantOpened(g) }
 
-// GrantClosed notes that a grant is over and its unit has no processes, so that its residue is reported.
+// GrantClosed notes that a grant is over and its unit has no processes, so that the changes it left behind are
+// reported.
 func (r *Reporter) GrantClosed(grant broker.Stem) { r.residue.grantClosed(grant) }
 
 // Recovered is GrantClosed for the grants that closed while no agent ran.
@@ -195,14 +195,14 @@ func (r *Reporter) PrivilegesChanged() { r.residue.requestScan() }
 // HasWaiting reports whether any saved report is waiting for a broker.
 func (r *Reporter) HasWaiting() bool { return r.waiting() > 0 }
 
-// Stats are the figures of a Reporter, for metrics.
+// Stats holds a Reporter's metrics.
 type Stats struct {
-	Waiting            int     // slots of the reports that no broker has taken yet
+	Waiting            int     // queue slots used by reports that no broker has accepted yet
 	Used               float64 // Waiting as a part of its limit, from 0 to 1
 	Sessions, Refusals uint64  // since the agent started
 }
 
-// Stats returns the present figures.
+// Stats returns the current metrics.
 func (r *Reporter) Stats() Stats {
 	waiting := r.waiting()
 	return Stats{Waiting: waiting, Used: float64(waiting) / float64(r.maxWaiting), Sessions: r.sessionCount.Load(),

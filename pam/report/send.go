@@ -18,33 +18,33 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Brokers take a host's reports only with rising numbers, ten a second, and raise an alert at a gap. Urgent reports
-// overtake the others all the same: the numbers stay in their order, and the reports move.
+// Brokers accept ten reports a second from a host, only with increasing sequence numbers, and raise an alert at a gap.
+// Urgent reports can still overtake others, because a report is renumbered when it is sent.
 //
-// Each file is named after the number that its report got when it was written. The report that is sent next is signed
-// again with the lowest number that is still to be used. One that overtook leaves its file behind as a placeholder,
-// because a later report has to use that number. So with P placeholders the next number is that of file P+1, and
-// brokers see a gap exactly when a report was dropped or removed from the spool.
+// Each file is named after the number that its report got when it was written. The next report to be sent is signed
+// again with the lowest unused number. A report that overtook others leaves its file behind as a placeholder, because a
+// later report has to use that number. So with P placeholders the next number is that of file P+1, and brokers see a
+// gap exactly when a report was dropped or its file removed.
 //
-// A report whose answer was lost must be sent again before any other, with the same number. The same report and number
-// give the same bytes, which brokers count once. That report is always known: it is the one marked as overtaking, or
-// else the first; or a sum, which sums.go keeps.
+// If a broker's answer is lost, the report must be sent again before any other, with the same number. That gives the
+// same bytes, which brokers count once. The report to resend is always known: it is the summary that sums.go is
+// sending, or the file marked as overtaking, or else the first file.
 //
-// Readers take the end of a grant, or any later report, to show that all its reports have come. So a report that
-// overtakes is signed as one that is ahead. For an end, a second one takes its turn behind all that wait.
+// Readers of the audit log assume that a grant's reports are complete once they see its end or any later report. So an
+// overtaking report is marked as ahead. If it is the end of a grant, a second end is queued behind all waiting reports.
 
 // Marks in the name of a report's file, between its number and ".json".
 const (
 	markUrgent      = "-urgent"
-	markEnd         = "-end"        // of a grant or an entry
+	markEnd         = "-end"        // the end of a grant, or of a break-glass or console session
 	markKept        = "-kept"       // never dropped to make room
-	markBatch       = "-batch"      // with the number of its slots
-	markPart        = "-part"       // with the number of the batch that it was split from
+	markBatch       = "-batch"      // followed by the number of slots that the batch takes
+	markPart        = "-part"       // followed by the number of the batch that the report was split from
 	markOvertaking  = "-overtaking" // it is being sent ahead of others
 	markPlaceholder = "-sent"       // it was sent ahead of others
 )
 
-// isUrgent reports whether somebody waits for a report, or an alert comes from it.
+// isUrgent reports whether a user is waiting for a report, or it raises an alert.
 func isUrgent(report statement.Report) bool {
 	switch report.What {
 	case statement.SessionOpened, statement.SessionClosed, statement.SessionRefused, statement.CommandRan,
@@ -81,7 +81,7 @@ func (f file) with(mark string) file {
 	return file(strings.TrimSuffix(string(f), ".json") + mark + ".json")
 }
 
-// number returns 0 for a file that is none of ours.
+// number returns the sequence number in the file's name, or 0 if there is none.
 func (f file) number() uint64 {
 	if len(f) < 16 {
 		return 0
@@ -100,7 +100,7 @@ func (f file) partMark() string { return fmt.Sprintf("%s%016d", markPart, f.numb
 func (f file) slots() int {
 	slots := 1
 	if _, rest, isBatch := strings.Cut(string(f), markBatch); isBatch {
-		_, _ = fmt.Sscanf(rest, "%d", &slots) // without a number it takes one
+		_, _ = fmt.Sscanf(rest, "%d", &slots) // if the number is missing, slots stays 1
 	}
 	return slots
 }
@@ -112,7 +112,7 @@ func slotsOf(names []string) (slots int) {
 	return slots
 }
 
-// listing is the files in the spool, in the order of their numbers.
+// listing holds the names of the queued report files, ordered by number.
 type listing struct {
 	files        []file
 	placeholders int
@@ -131,7 +131,7 @@ func (o *outbox) nextNumber(l listing) uint64 {
 // LastNumber returns the number that the audit log must have reached once no report is waiting. It includes the reports
 // of earlier agents, and those that were lost or refused.
 func (o *outbox) LastNumber() uint64 {
-	unused := o.unused.Load() // first, so that a report that is being summed up cannot make the result too low
+	unused := o.unused.Load() // read this first, or summarising a report meanwhile could make the result too low
 	return max(o.spool.CachedSequence(), unused) - unused
 }
 
@@ -150,12 +150,13 @@ func (o *outbox) list() (listing, error) {
 	return l, err
 }
 
-// leastOvertaken is how many files must wait before an urgent one for it to overtake them. Fewer take about a second,
-// and so the record of an ordinary day is in the order in which things happened. One batch is enough, because brokers
-// may keep each waiting for seconds; but not for an end, which would then need a second report.
+// leastOvertaken is how many files must be ahead of an urgent report before it overtakes them. Fewer are sent in about
+// a second, so on an ordinary day the audit log stays in chronological order. A single batch is overtaken too, because
+// brokers may delay it for seconds, but not by an end, which would then need a second report.
 const leastOvertaken = 10
 
-// next returns the position of the report to send next. That is the first, or a part of it, unless mayOvertake.
+// next returns the position of the report to send next. Unless mayOvertake is set, it does not choose a new urgent
+// report over the first file or the parts split from it.
 func (l listing) next(mayOvertake bool) int {
 	urgent := -1
 	part := 0
@@ -172,6 +173,7 @@ func (l listing) next(mayOvertake bool) int {
 			urgent = i
 		}
 	}
+
 	if urgent >= 0 && (urgent-l.placeholders+parts >= leastOvertaken || l.passesBatch(urgent)) {
 		return urgent
 	}
@@ -182,8 +184,8 @@ func (l listing) passesBatch(urgent int) bool {
 	return !l.files[urgent].has(markEnd) && slices.ContainsFunc(l.files[:urgent], func(f file) bool { return f.has(markBatch) })
 }
 
-// How long reports wait after a broker could not take one. The first pause is the time in which a host that has used
-// up its rate at the brokers gets more.
+// Pauses before retrying after a broker could not accept a report. The first is the time that the brokers' rate limit
+// for a host takes to refill.
 const (
 	firstSendPause = time.Second
 	maxSendPause   = 10 * time.Second
@@ -193,7 +195,7 @@ const (
 // time.
 func (o *outbox) Send(ctx context.Context, submit func(context.Context, statement.Proof) error) {
 	pauses := backoff.Pauses{First: firstSendPause, Max: maxSendPause}
-	pauses.Next() // only a round that follows a report starts with the shortest pause
+	pauses.Next() // skip the shortest pause, which is used only right after a report
 	for {
 		taken := false
 		err := o.sendAll(ctx, func(ctx context.Context, p statement.Proof) error {
@@ -207,6 +209,7 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 		if taken && err != nil {
 			pauses.Reset()
 		}
+
 		wait := o.clock.After
 		if err == nil { // nothing is waiting, so wake up with the other loops
 			wait = o.clock.Tick
@@ -272,6 +275,7 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 		}
 		name = name.with(markOvertaking)
 	}
+
 	var err error
 	if !o.sums.has(name) {
 		err = o.submitAs(ctx, name, o.nextNumber(*l), submit)
@@ -279,11 +283,12 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 			o.renumbered = 0
 		}
 	}
-	if isOverBudget(err) { // it leaves the spool as if it had been sent
+	if isOverBudget(err) { // the report joins a summary, and leaves the queue as if it had been sent
 		if err = o.addToSum(name, err); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case errors.Is(err, errChanged) || errors.Is(err, storage.ErrHung) || broker.KindOf(err) == broker.Unavailable ||
 		(err != nil && ctx.Err() != nil):
@@ -316,6 +321,7 @@ func (o *outbox) renumber(refused error) error {
 	o.log.Warn("the brokers have seen this host's next report number already; the audit log will show a gap", "error", refused)
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
+
 	skip := uint64(storage.UnknownNumbers)
 	if o.renumbered > 0 {
 		// The snapshot is old, or was restored before. The time in milliseconds grows faster than any host's numbers.
@@ -324,6 +330,7 @@ func (o *outbox) renumber(refused error) error {
 	}
 	o.renumbered++
 	o.spool.SkipSequence(skip)
+
 	names, err := o.spool.List(storage.ReportDir)
 	for _, name := range slices.Backward(names) { // so that an interruption keeps their order
 		if f := file(name); f.number() > 0 && err == nil {
@@ -333,21 +340,23 @@ func (o *outbox) renumber(refused error) error {
 	return cmp.Or(err, errChanged)
 }
 
-// saveSecondEnd writes, if a file holds the end of a grant, the report that follows those which it is about to overtake.
+// saveSecondEnd queues a second end behind all waiting reports, if the file that is about to overtake them holds the
+// end of a grant.
 func (o *outbox) saveSecondEnd(name file) error {
 	end, err := o.read(string(name))
 	if err != nil || end.What != statement.GrantEnded {
-		return nil // sending the file meets the same error
+		return nil // a read error is handled when the file is sent
 	}
 	if end.IsEndAhead() { // it has a second end already: see lastruns.go
 		return nil
 	}
+
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
 	if err := o.writeSingle(secondEndOf(end), 1); err != nil {
 		return err
 	}
-	o.urgentSaved.Store(true) // so that it is listed
+	o.urgentSaved.Store(true) // makes sendAll list the directory again
 	return nil
 }
 
@@ -380,8 +389,9 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	if report.Sequence == number && !name.has(markOvertaking) {
 		return o.spool.ReadProof(storage.ReportDir, string(name))
 	}
+
 	report.Sequence = number
-	if name.has(markOvertaking) && name.has(markUrgent) { // the parts of a batch pass only their own last report
+	if name.has(markOvertaking) && name.has(markUrgent) { // not for a batch's parts, which overtake only its last report
 		if report.What == statement.GrantEnded && !report.IsAhead() {
 			report.Why += statement.WhyAhead
 		}

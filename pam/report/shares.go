@@ -7,28 +7,30 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Anybody may use the first three quarters of the slots for waiting reports. Of the rest each person gets an eighth,
-// so one person's sudo runs neither keep out nor displace the reports about others.
+// The first three quarters of the queue's slots are shared. Of the last quarter each user gets an eighth, so that one
+// user's sudo runs cannot crowd out the reports about others.
 
-// share is what one person has used of the last quarter.
+// share counts one user's reports in the last quarter of the queue.
 type share struct {
 	routine, closed int
-	dropping        bool // it was logged that reports are dropped
+	dropping        bool // the dropping of this user's reports has been logged
 }
 
-// checkShare refuses a routine report of a person whose share is used up, and merges that person's reports of closed
-// sessions. The caller holds filesMu.
+// checkShare refuses a routine report if its user's share is used up. Reports of closed sessions are merged instead.
+// The caller holds filesMu.
 func (o *outbox) checkShare(report statement.Report) error {
 	size := o.maxWaiting / 32
 	if o.count < o.maxWaiting*3/4 || size == 0 {
 		clear(o.shares)
 		return nil
 	}
-	// a refusal may have no grant
+
+	// Fall back to the report's account, because a refusal may have no grant.
 	who := cmp.Or(o.host.AccountOf(report.Grant), report.Account)
 	if o.shares[who] == nil {
 		o.shares[who] = &share{}
 	}
+
 	switch used := o.shares[who]; {
 	case report.What == statement.SessionClosed:
 		used.closed++
@@ -40,7 +42,7 @@ func (o *outbox) checkShare(report statement.Report) error {
 		if err == nil {
 			err = o.mergeClosed(names)
 		}
-		if err != nil { // the report of an end is written all the same
+		if err != nil { // the closed session is reported anyway
 			o.log.Error("cannot merge the reports of closed sessions", "error", err)
 		}
 	case isKept(report.What):

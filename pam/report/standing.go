@@ -47,10 +47,12 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 		texts = append(texts, why)
 		items = append(items, unread.Item())
 	}
+
 	if slices.Equal(texts, w.standing.Reported) && w.standing.At != 0 && now < w.standing.At.Add(statement.Day) &&
 		now >= w.standing.At {
 		return
 	}
+
 	if len(items) > statement.MaxItems {
 		items = hostprivileges.WorstFirst(items)
 	}
@@ -58,6 +60,7 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 		Items: limitItems(items)})
 	w.out.Flush()
 	w.Log.Info("reported the standing privileges", "items", len(items))
+
 	w.standing = reportedPrivileges{Reported: texts, At: now, Since: since}
 	if err := w.Spool.PutJSON(w.standing, storage.StandingPrivilegesFile); err != nil {
 		w.Log.Error("cannot save the reported standing privileges; they are reported again after a restart", "error", err)

@@ -12,8 +12,8 @@ import (
 // sudo's log is in /run, so that sudo never waits for a disk. Its lines wait there for some seconds before they are
 // reported. Each poll saves them in the spool, so that a power cut does not lose them.
 
-// maxBackup is how many bytes of the log are saved, which is some hundred runs. Every power cut leaves a gap in the
-// reports' numbers, which stands for the rest.
+// maxBackup is how many bytes of the log are saved, enough for a few hundred runs. The loss of any more is visible,
+// because every power cut leaves a gap in the sequence numbers.
 const maxBackup = 1 << 20
 
 // backUp saves the lines that are not reported yet, if they have changed.

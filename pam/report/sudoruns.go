@@ -24,26 +24,26 @@ import (
 // sudoRuns matches what sudo logged with the sessions that the agent started, and reports the command line of each
 // sudo run.
 //
-// sudo's log names no process. A line belongs to a session with the same caller and account that was asked for before
-// the line was written, and whose sudo has the line's words at the end of its own command line. For sudo -i and -s
-// the words differ, and time alone decides. Only runs by one person as one account can be confused. They are under the
-// same grants, and each line is reported once, in the order in which the sessions were asked for.
+// sudo's log has no pids. A line matches a session that has the same caller and target account, was requested before
+// the line was written, and whose sudo command line ends with the line's words. For sudo -i and -s the words differ, so
+// only the time is used. Only runs by the same user as the same account can be confused. Those are under the same
+// grants, and each line is reported once, in the order in which the sessions were requested.
 //
-// A session without a line is reported with the command as it was typed. That is every session where sudo cannot write our
-// log, or writes an administrator's.
+// A session without a line is reported with the command as it was typed. This applies to all sessions on a host where
+// sudo cannot write our log, or writes an administrator's log instead.
 type sudoRuns struct {
 	out     *outbox
 	agent   Agent
 	clock   clock.Clock
 	journal *slog.Logger
 	file    sudolog.Log
-	begun   clock.Event // set by each session
+	begun   clock.Event // set whenever a session starts
 
 	mu      sync.Mutex           // guards the next four fields, and is never held for long: a sudo run waits for it
-	started []*system.Session    // since the last poll
+	started []*system.Session    // sessions started since the last poll
 	waiting map[broker.Stem]bool // the grants of the sessions whose commands are not reported yet
 	ends    []secondEnd          // see lastruns.go
-	behind  time.Time            // the start of this agent, until the lines from before it are reported
+	behind  time.Time            // the agent's start time; zero once all older lines are reported
 
 	sessions []*system.Session // without a line yet, sorted by Asked; only run uses them
 	typed    []*system.Session // the last maxTyped that were reported without a line; only run uses them
@@ -56,10 +56,10 @@ type sudoRuns struct {
 // logLine is a line of sudo's log that waits for its session.
 type logLine struct {
 	sudolog.Entry
-	read time.Duration // boottime
+	read time.Duration // boottime at which the line was read
 }
 
-// matchedRun is a line with its session, in which its sub-commands run too.
+// matchedRun is a log line and its session. Lines for the run's sub-commands belong to the same session.
 type matchedRun struct {
 	entry   sudolog.Entry
 	session system.Session
@@ -72,16 +72,17 @@ const (
 
 // How long lines and sessions wait for each other.
 const (
-	// minWait is how old a line must be before it is matched. sudo writes it before the command starts, so a line
-	// that is matched at once could take the session of another run. The line that was logged first takes the
-	// session that asked first: that matches as many as possible.
+	// minWait is how old a line must be before it is matched. sudo writes the line before the command starts, so
+	// matching at once could pick another run's session. The earliest line gets the earliest session, which matches as
+	// many as possible.
 	minWait = 2 * time.Second
 	// maxWait is how long a line waits for its session; nothing more is read from the log meanwhile. A session
 	// waits longer for its line.
 	maxWait        = 5 * time.Second
 	maxSessionWait = 4 * maxWait
-	// clockSlack is how much sudo's and the agent's readings of the clock may differ. lateSlack is how long after its
-	// line sudo may ask in open_session, when the account phase had no room for the session.
+	// clockSlack is how much sudo's and the agent's clock readings may differ. lateSlack is how long after writing its
+	// line sudo may request the session in PAM's open_session, which it does if the agent had no capacity in the
+	// account phase.
 	clockSlack = 10 * time.Millisecond
 	lateSlack  = time.Second
 	// maxSessions is how many sessions may wait for their line.
@@ -126,7 +127,7 @@ func (r *sudoRuns) takeStarted() {
 	slices.SortStableFunc(r.sessions, func(a, b *system.Session) int { return cmp.Compare(a.Asked, b.Asked) })
 }
 
-// run reads sudo's log until ctx ends, and once more then: once a second while runs are under way.
+// run polls sudo's log, once a second while runs are pending. When ctx ends, it reports whatever is left.
 func (r *sudoRuns) run(ctx context.Context) {
 	for r.file.Path != "" {
 		r.poll()
@@ -154,17 +155,19 @@ func (r *sudoRuns) pollAt(now time.Duration) {
 	if isEmpty {
 		return
 	}
+
 	if r.taken == nil || len(r.lines) > 0 {
 		r.backUp()
 		return
 	}
+
 	r.out.Flush()
 	r.taken = nil
-	r.backUp() // first, because the next agent restores the backup into an empty log
+	r.backUp() // before RemoveTaken, or a restarted agent could restore reported lines
 	if err := r.file.RemoveTaken(); err != nil {
 		r.journal.Error("cannot remove the reported part of sudo's log; it is reported again after a restart", "error", err)
 	}
-	r.read(now) // so that the next lines begin to wait at once
+	r.read(now) // start the next lines' waiting time now
 }
 
 func (r *sudoRuns) read(now time.Duration) {
@@ -173,6 +176,7 @@ func (r *sudoRuns) read(now time.Duration) {
 		r.out.skipNumber()
 		err = fmt.Errorf("dropped %d bytes: sudo logged more than the agent reads at a time", lost)
 	}
+
 	if len(text) > 0 {
 		r.taken = text
 		entries, torn := sudolog.Parse(text)
@@ -197,6 +201,7 @@ func (r *sudoRuns) match(now time.Duration) {
 			return l.Accepted && now-l.read >= rule.after && r.reportMatched(l, rule)
 		})
 	}
+
 	r.lines = slices.DeleteFunc(r.lines, func(l logLine) bool {
 		switch {
 		case !l.Accepted:
@@ -210,11 +215,12 @@ func (r *sudoRuns) match(now time.Duration) {
 		}
 		return true
 	})
-	// If sudo has no space for its log, a session would wait in memory for nothing.
+
 	if len(r.sessions) == 0 {
 		return
 	}
 	wall := r.clock.Wall()
+	// If sudo is not logging, for example for lack of space, sessions need not wait for a line.
 	isLogged := len(r.lines) > 0 || (r.agent.SudoLogsRuns() && r.file.HasRoom())
 	r.sessions = slices.DeleteFunc(r.sessions, func(s *system.Session) bool {
 		switch {
@@ -240,21 +246,21 @@ const (
 // matchRule says which sessions fit a line.
 type matchRule struct {
 	after   time.Duration // how long the line has waited
-	isTyped bool          // the session's sudo has the line's words
+	isTyped bool          // the session's command line must end with the line's words
 	early   time.Duration // how long before the line's start the session may have been asked for; 0: any time
 }
 
 // matchRules are tried in this order, each for all lines that have waited long enough.
 var matchRules = []matchRule{
 	{minWait, true, clockSlack},
-	{minWait, true, 0}, // sudo 1.9.16 takes the time of its start after it has asked
+	{minWait, true, 0}, // sudo 1.9.16 takes its start time after it has asked the agent
 	{minWait, false, clockSlack},
 	{maxWait, false, maxWait},
 }
 
 func (l logLine) isTypedIn(s *system.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
 
-// firstFit returns the position of the first session that fits a line, or -1. It looks only at those of the line's time.
+// firstFit returns the index of the first session that matches a line, or -1. It searches only the rule's time range.
 func (r *sudoRuns) firstFit(l logLine, rule matchRule) int {
 	i := 0
 	last := l.Logged.Add(lateSlack).UnixNano()
@@ -278,7 +284,7 @@ func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
 	if i >= 0 {
 		r.report(*r.sessions[i], l.Command, "")
 		r.noteMatch(l, r.sessions[i])
-		copy(r.sessions[1:], r.sessions[:i]) // most are near the front
+		copy(r.sessions[1:], r.sessions[:i]) // shift the front of the slice, where most matches are
 		r.sessions[0], r.sessions = nil, r.sessions[1:]
 	}
 	return i >= 0
@@ -286,12 +292,12 @@ func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
 
 // noteMatch remembers a run for the lines of its sub-commands.
 func (r *sudoRuns) noteMatch(l logLine, s *system.Session) {
-	l.Argv = "" // it can be long
+	l.Argv = "" // Argv can be long, and is not needed any more
 	r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.Entry, *s})
 }
 
-// wasReportedAsTyped reports whether a line comes too late for its session, as it does when the disk was full. Each
-// session accounts for one line.
+// wasReportedAsTyped reports whether a line's session was already reported without it, as happens when the disk was
+// full. Each session accounts for only one line.
 func (r *sudoRuns) wasReportedAsTyped(l logLine) bool {
 	for i, s := range r.typed {
 		if !l.mayBeOf(s) || s.Asked < l.Started.Add(-maxWait).UnixNano() {
@@ -334,8 +340,8 @@ func (r *sudoRuns) report(s system.Session, command, why string) {
 	r.out.Put(ran)
 }
 
-// reportUnmatched reports a line without a session: an earlier agent started the session, or the run belongs to no
-// grant. Brokers of older rules take no run without a grant, and see a gap in its place.
+// reportUnmatched reports a line that has no session, because the session started before the agent did or the run
+// belongs to no grant. Brokers with an older rules version accept no run without a grant, so they get a gap instead.
 func (r *sudoRuns) reportUnmatched(l logLine) {
 	stem, found := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	as, err := statement.ParseAccount(l.RunAs)
@@ -349,6 +355,7 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 		r.journal.Warn("sudo logged a run that belongs to no grant", "account", l.Caller, "as", l.RunAs, "command",
 			l.Command)
 	}
+
 	if err == nil && (found || r.out.host.BrokerRules() >= batchRules) {
 		r.out.Put(report)
 	} else {
@@ -356,15 +363,16 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 	}
 }
 
-// reportRefusal reports what sudo itself refused. What the agent refused through PAM was reported then. The same
-// refusal is reported once a minute for each command: sudo gives one reason for most, so a harmless command would
-// hide the next.
+// reportRefusal reports a run that sudo itself refused. The agent's refusals through PAM have been reported already.
+// Repeats are limited to one a minute per command, not per reason: sudo gives the same reason for most refusals, so a
+// harmless command would hide the next one.
 func (r *sudoRuns) reportRefusal(l logLine) {
 	account, err := statement.ParseAccount(l.Caller)
 	why := text.Shorten("sudo: "+l.Reason+": "+l.Command+" as "+l.RunAs, statement.MaxReason)
 	if err != nil || isFromPAM(l.Reason) || !r.out.refusals.allow(account, "", why) {
 		return
 	}
+
 	stem, _ := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	report := statement.Report{What: statement.SessionRefused, Service: "sudo", Account: account,
 		At: statement.TimeOf(l.Started), Why: why}
@@ -375,7 +383,8 @@ func (r *sudoRuns) reportRefusal(l logLine) {
 	r.out.Put(report)
 }
 
-// isFromPAM reports whether sudo's reason is that PAM's account phase refused. sudo's log has only its sentence.
+// isFromPAM reports whether sudo's reason means that PAM's account phase refused. It compares text, because sudo logs
+// no error code.
 func isFromPAM(why string) bool {
 	return strings.HasPrefix(why, "PAM account management error: ") || // libpam translates what follows
 		why == "account validation failure, is your account locked?"

@@ -24,12 +24,13 @@ func (b *baseline) newReach(idle bool) *reach {
 	return &reach{append(slices.Clone(b.Uids), b.Holder), idle}
 }
 
-// noteWaysToRoot counts as root each grant that gives an account with a group or sudo rule of its own, such as docker.
-// That lasts to the grant's end, because root can take the privilege away.
+// noteWaysToRoot treats a grant as root access if it gives an account that has its own sudo rule or a privileged group
+// such as docker. This lasts until the grant ends, because root could remove the privilege before a later scan.
 func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	if !found.Enforcing {
-		return // nobody is cleared
+		return // in observe mode, no holder is ruled out anyway
 	}
+
 	var asRoot []uint32
 	for _, p := range found.Standing {
 		if p.Void || (p.Kind != hostprivileges.KindGroup && p.Kind != hostprivileges.KindSudoRule && p.Kind != hostprivileges.KindExempt) {
@@ -39,6 +40,7 @@ func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 			asRoot = append(asRoot, uid)
 		}
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.asRoot = asRoot
@@ -49,7 +51,8 @@ func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	}
 }
 
-// widenToRoot adds root to what a grant gives if it gives one of these accounts, and reports whether that is new.
+// widenToRoot adds uid 0 to the baseline if the grant gives one of the accounts in asRoot. It reports whether the
+// baseline changed.
 func (b *baseline) widenToRoot(asRoot []uint32) bool {
 	if slices.Contains(b.Uids, 0) || !slices.ContainsFunc(b.Uids, func(uid uint32) bool { return slices.Contains(asRoot, uid) }) {
 		return false
@@ -70,11 +73,12 @@ func (w *residueWatcher) markUsed(stems ...broker.Stem) {
 	}
 }
 
-// idleFile lists the grants that were idle when the last agent stopped. An agent that is killed leaves none, and then
-// every grant counts as used: otherwise its holder could clear themselves by killing the agent before it has saved that.
+// idleFile lists the grants that were still unused when the agent stopped. A killed agent leaves no such file, and then
+// every grant counts as used. Otherwise a holder could escape suspicion by killing the agent before it saved the
+// grant's first use.
 const idleFile = "idle"
 
-// saveIdle is called when the agent no longer starts sessions.
+// saveIdle writes idleFile. Call it only after the agent has stopped starting sessions.
 func (w *residueWatcher) saveIdle() {
 	w.mu.Lock()
 	var idle []broker.Stem
@@ -84,6 +88,7 @@ func (w *residueWatcher) saveIdle() {
 		}
 	}
 	w.mu.Unlock()
+
 	if len(idle) == 0 {
 		return
 	}
@@ -109,14 +114,14 @@ func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
 type finding struct {
 	privileges.Change
 	line  string
-	early bool // it was there at the first scan after the grant opened
+	early bool // the change was already in the first scan after the grant opened
 }
 
-// maxBeside is how many other grants a report names: that many fit into an item.
+// maxBeside is the most overlapping grants that a report names, which is as many as fit into one item.
 const maxBeside = 8
 
-// attribute divides what was found after a grant into what its holder may have done, and the rest. A host that observes
-// clears nobody, because people there need no grant.
+// attribute divides the findings after a grant into those that its holder may have caused, and the rest. In observe
+// mode the holder is never ruled out, because users need no grant there.
 func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, processes, gaps []string) (own, others hostprivileges.Residue) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -128,6 +133,7 @@ func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, 
 			impossible = append(impossible, f)
 		}
 	}
+
 	own = b.residueOf(possible, enforcing)
 	others = b.residueOf(impossible, enforcing)
 	others.Cleared = "these changes are older than its first use, or need access that it did not give"
@@ -140,15 +146,16 @@ func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, 
 	return own, others
 }
 
-// residueOf returns findings with the other grants under which one of them may have been made.
+// residueOf returns the findings together with the overlapping grants that could also have caused any of them.
 func (b baseline) residueOf(found []finding, enforcing bool) hostprivileges.Residue {
 	var r hostprivileges.Residue
 	for _, f := range found {
 		r.Findings = append(r.Findings, f.line)
 	}
+
 	var beside []string
 	for _, stem := range b.With {
-		other := b.others[stem] // nil if an earlier agent has reported it
+		other := b.others[stem] // nil if that grant was reported before the agent restarted
 		if slices.ContainsFunc(found, func(f finding) bool { return !enforcing || other == nil || other.covers(f.Change) }) {
 			beside = append(beside, string(stem.Grant()))
 		}

@@ -12,12 +12,13 @@ import (
 
 var (
 	variable = regexp.MustCompile(`^[A-Za-z_]\w*=`)
-	// The options of which both sudos surely take the next word as the value, and those without a value.
+	// These match the options that take the next word as their value in both sudo and sudo-rs, and the options that do
+	// not.
 	optionBeforeValue = regexp.MustCompile(`^-[AbEHkKnPSis]*[gpu]$`)
 	optionAlone       = regexp.MustCompile(`^(-[AbEHkKnPSis]+|--[a-z-]+=.*)$`)
 )
 
-// typedCommand returns the command of a run that is in no log of ours, from sudo's /proc/PID/cmdline.
+// typedCommand extracts the command from sudo's /proc/PID/cmdline, for a run that is not in our sudo log.
 func typedCommand(cmdline string) string {
 	if run, known := sudoers.ParseCmdline(cmdline); known && run.Words != nil {
 		return text.CommandLine(run.Words)
@@ -25,15 +26,16 @@ func typedCommand(cmdline string) string {
 	return wholeLine(cmdline)
 }
 
-// wholeLine keeps sudo and its options, so that no mistake about them can hide the command. Variables lose their values,
-// which may be secrets, but only where they surely stand before the command.
+// wholeLine returns the command line including sudo and its options, so that misparsing an option cannot hide the
+// command. It redacts the values of variables, which may be secrets, but only those that certainly precede the command.
 func wholeLine(cmdline string) string {
 	words := strings.Split(strings.TrimSuffix(cmdline, "\x00"), "\x00")
 	edits := strings.Contains(path.Base(words[0]), "sudoedit")
 	words[0] = "sudo"
-	if edits { // the caller chose this word
+	if edits { // the caller controls argv[0], so it is replaced by a fixed word
 		words[0] = "sudoedit"
 	}
+
 	for i := 1; i < len(words) && !edits; i++ {
 		if name := variable.FindString(words[i]); name != "" {
 			words[i] = name + "..."
@@ -43,6 +45,7 @@ func wholeLine(cmdline string) string {
 			break
 		}
 	}
+
 	if len(cmdline) >= system.BufferSize {
 		words = append(words, "...")
 	}

@@ -11,10 +11,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// asideRetention is how long a file that was set aside stays for somebody to look at.
+// asideRetention is how long a file that was set aside is kept for inspection.
 const asideRetention = 90 * statement.Day
 
-// DropOldAside deletes the files that were set aside long before now. Their names end in that moment.
+// DropOldAside deletes the files that were set aside more than asideRetention ago. Each file's name ends with that
+// time.
 func (s *Spool) DropOldAside(now statement.Time) error {
 	names, err := s.List(AsideDir)
 	for _, name := range names {

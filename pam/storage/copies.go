@@ -20,11 +20,12 @@ import (
 // be lost.
 
 const (
-	reportingFile = "reporting" // the mark; packaging/lab removes it from copies of running machines
+	reportingFile = "reporting" // the mark on the disk; packaging/lab removes it from copies of running machines
 	copyDirPrefix = "reports-"  // in /run, followed by a hash of the identity
 	// completeFile exists in copyDir while every unsaved change has a copy there.
 	completeFile = "complete"
-	// lostFile exists in copyDir from when an agent finds that changes may be lost until the reports' numbers show a gap.
+	// lostFile is created in copyDir when an agent finds that changes may be lost, and removed once it has left a gap
+	// in the report numbers.
 	lostFile = "lost"
 	// A copy is named copyPrefix and its path, with copySeparator for each slash. Its first byte is the kind of change.
 	copyPrefix, copySeparator = "file+", "+"
@@ -41,6 +42,7 @@ func (s *Spool) TakeOver(runDir string) error {
 	if u.copyDir != "" {
 		return nil
 	}
+
 	identity, err := s.Read(identityFile)
 	if errors.Is(err, fs.ErrNotExist) && !s.Has(EnrolmentFile) {
 		return ErrNotEnrolled
@@ -48,6 +50,7 @@ func (s *Spool) TakeOver(runDir string) error {
 	if err != nil {
 		return fmt.Errorf("identity key: %w", err)
 	}
+
 	identityHash := statement.HashOf(identity).String()
 	dir := filepath.Join(runDir, copyDirPrefix+identityHash[:16])
 	changes, unread := readCopies(dir)
@@ -57,6 +60,7 @@ func (s *Spool) TakeOver(runDir string) error {
 	} else {
 		u.mayBeLost = unread != nil || !hasFlag(filepath.Join(dir, completeFile))
 	}
+
 	u.copyDir = dir
 	u.identity = string(identity)
 	u.uncopied = map[string]bool{}
@@ -64,6 +68,7 @@ func (s *Spool) TakeOver(runDir string) error {
 	for path, c := range changes {
 		u.changes[path] = &c
 	}
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		s.log.Error("cannot create the directory for unsaved state; if the disk fails too, restarting the agent loses some", "error", err)
 	}
@@ -85,7 +90,7 @@ func (u *unsaved) putCopy(path string, c change) {
 	err := u.writeCopy(path, c)
 	u.noteCopied(path, err == nil)
 	if err != nil {
-		_ = os.Remove(u.copyOf(path)) // it is out of date, if there is one
+		_ = os.Remove(u.copyOf(path)) // any older copy is now out of date
 	}
 }
 

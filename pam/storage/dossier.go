@@ -34,6 +34,7 @@ func (s *Spool) loadDossiers() (map[broker.Stem]broker.Dossier, map[broker.Stem]
 	if err != nil {
 		return nil, nil, err
 	}
+
 	found := map[broker.Stem]broker.Dossier{}
 	keys := map[broker.Stem]ProviderKeys{}
 	for _, name := range names {

@@ -10,14 +10,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Enrol verifies a token file and writes a new spool from it, with an identity made from random. It connects to no
-// broker: the agent posts the enrolment when it first reaches one. Enrol refuses a host that is enrolled already,
-// unless an operator has removed it, or the brokers refuse its enrolment or have forgotten it.
+// Enrol verifies a token file and sets up the state directory from it, with an identity key generated from random. It
+// connects to no broker: the agent posts the enrolment when it first reaches one. Enrol refuses a host that is already
+// enrolled, unless an operator has removed it, or the brokers refuse its enrolment or have forgotten it.
 func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.KeyType,
 	random io.Reader) (broker.Host, error) {
 	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !s.MayEnrolAgain() {
 		return broker.Host{}, broker.Refusef(broker.Conflict, EnrolledHint, "this host is already enrolled")
 	}
+
 	enrolment, err := checkTokenFile(data)
 	if err != nil {
 		return broker.Host{}, err
@@ -28,6 +29,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 			fmt.Errorf("the token expired at %s: ask an operator to run pim-ssh host add %s",
 				token.Expires, token.Name)
 	}
+
 	enrolment.Identity, _, err = keyType.NewKey(random)
 	if err != nil {
 		return broker.Host{}, fmt.Errorf("identity key: %w", err)
@@ -35,7 +37,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 	return enrolment.Host, s.install(enrolment, machineID)
 }
 
-// CopyEnrolmentFrom replaces this spool's enrolment with that of a temporary spool.
+// CopyEnrolmentFrom replaces this state directory's enrolment with that of a temporary one.
 func (s *Spool) CopyEnrolmentFrom(temporary *Spool, machineID statement.Hash) error {
 	enrolment, err := temporary.LoadEnrolment()
 	if err != nil {
@@ -51,12 +53,13 @@ func (s *Spool) install(enrolment Enrolment, machineID statement.Hash) (err erro
 	if err := s.putIdentity(enrolment.Identity); err != nil {
 		return err
 	}
+
 	for revision := uint64(1); revision <= enrolment.Chain.Ref().Revision; revision++ {
 		if err := s.putRevision(enrolment.Chain, revision); err != nil {
 			return err
 		}
 	}
-	if !s.Has(NewestPolicyFile) { // one that stayed may name a later revision
+	if !s.Has(NewestPolicyFile) { // a file kept from an earlier enrolment may name a later revision
 		err = s.PutJSON(enrolment.Chain.Ref(), NewestPolicyFile)
 	}
 	return errors.Join(err, s.Put([]byte(machineID.String()+"\n"), machineFile), s.putEnrolment(enrolment))

@@ -17,18 +17,18 @@ import (
 // TokenFile is what `pim-ssh host token` writes and `pim-hostd enrol` reads: the policy that an operator's CLI
 // verified, the token that this operator signed, and a one-time secret that no broker ever sees.
 type TokenFile struct {
-	Chain  []statement.Proof `json:"chain"`  // revision 1 …
+	Chain  []statement.Proof `json:"chain"`  // all policy revisions, starting with the first
 	Token  statement.Proof   `json:"token"`  // the operator's signed host token
 	Secret string            `json:"secret"` // base64 of the ed25519 seed whose public half the token names
 }
 
 // Enrolment is a verified token file together with the host's own identity.
 type Enrolment struct {
-	Host     broker.Host // with its labels under Chain; see HostUnder
+	Host     broker.Host // has the labels that Chain gives it; see HostUnder
 	Identity crypto.Signer
 
 	Token       statement.Proof
-	TokenBody   statement.HostToken // what Token says
+	TokenBody   statement.HostToken // the decoded content of Token
 	TokenSigner statement.Key
 	Secret      ed25519.PrivateKey
 	Chain       policy.Chain
@@ -58,6 +58,7 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 		return fail(explainTokenRefusal(err))
 	}
 	token := verified.Body()
+
 	seed, err := base64.StdEncoding.Strict().DecodeString(file.Secret)
 	if err != nil || len(seed) != ed25519.SeedSize {
 		return fail(errors.New("its secret is not an ed25519 seed in base64"))
@@ -67,6 +68,7 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 	if err != nil || key != token.Key {
 		return fail(errors.New("its secret does not match the token"))
 	}
+
 	host := broker.Host{
 		Name:     token.Name,
 		Labels:   chain.Current().LabelsOf(token.Name, token.Pool, token.Labels),
@@ -86,7 +88,7 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 type savedEnrolment struct {
 	TokenFile
 
-	Policy statement.PolicyRef `json:"policy,omitzero"` // a revision in enrolledHistory, instead of a Chain that IsLong
+	Policy statement.PolicyRef `json:"policy,omitzero"` // replaces Chain for a long history: a revision in enrolledHistory
 }
 
 // putEnrolment saves an enrolment and its policy.
@@ -113,6 +115,7 @@ func (s *Spool) LoadEnrolment() (Enrolment, error) {
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("state directory: %w", err)
 	}
+
 	history, needsRepair := s.loadHistory()
 	enrolment, err := s.decodeEnrolment(data, history)
 	if err != nil {
@@ -144,9 +147,10 @@ func (s *Spool) decodeEnrolment(data []byte, history policy.Chain) (Enrolment, e
 	if err != nil {
 		return Enrolment{}, err
 	}
+
 	e, err := checkToken(file.TokenFile, chain)
 	e.history = chain
-	if history.Place(chain.Ref()) == policy.Known { // an older release does not replace it when it enrols again
+	if history.Place(chain.Ref()) == policy.Known { // may be false: older releases leave a stale history when enrolling again
 		e.history = history
 	}
 	return e, err

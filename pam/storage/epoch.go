@@ -20,14 +20,14 @@ type Epoch struct {
 // IsZero reports whether the brokers were never restored.
 func (e Epoch) IsZero() bool { return e.Epoch == 0 }
 
-// MustBeShown reports whether this host refuses brokers that do not show the epoch. That holds while the person who
-// signed the restore is an operator. So stewards can undo what a stolen key signed; requests from before the restore
-// stay void.
+// MustBeShown reports whether this host refuses brokers that do not present this epoch. It does so only while the user
+// who signed the restore is still an operator, so that stewards can undo a restore signed with a stolen key. Requests
+// from before the restore stay void.
 //
-// If the policy has custodians, enough of them must have signed the restore too, by the revision that it names or a
-// later one. A host that was away accepts a restore from before there were custodians, but it does not insist on one:
-// an operator's key alone can sign such a restore at any time. The same holds for a restore without the MFA that
-// operators need now.
+// If the policy has custodians, enough of them must have signed the restore too, according to the revision that it
+// names or a later one. A host that was offline accepts a restore from before there were custodians, but does not
+// require brokers to present it, because an operator's key alone can sign such a restore at any time. The same applies
+// to a restore without the MFA that operators now need.
 func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	if e.IsZero() {
 		return false
@@ -39,6 +39,7 @@ func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	if err != nil || mfa.CheckOperator(chain.Current(), o) != nil {
 		return false
 	}
+
 	for doc := range chain.Versions(e.Policy.Revision, policy.TopicAdmins, policy.TopicBreakglass) {
 		then := chain.Until(doc.Revision)
 		if chain.Current().Breakglass != nil && then.Current().Breakglass == nil {
@@ -58,6 +59,7 @@ func (s *Spool) LoadEpoch() (Epoch, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return Epoch{}, nil
 	}
+
 	var body statement.Restore
 	if err == nil {
 		err = statement.DecodeStrict(proof.Payload, &body)

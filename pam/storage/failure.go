@@ -11,7 +11,7 @@ import (
 
 // This file reports whether the disk works, and retries the changes that it refused.
 
-// hungAfter is how long one call to the disk may take before that is a failure, and not just a busy moment.
+// hungAfter is how long a disk operation may take before the disk counts as hung rather than busy.
 const hungAfter = 3 * time.Second
 
 // Failure returns why changes are not being saved, or nil. It never waits for the disk.
@@ -46,7 +46,7 @@ func (s *Spool) Retry() {
 	if !s.HasUnsaved() && !s.needsReserve.Load() {
 		return
 	}
-	_ = s.writes.Do(func() error { // Failure has the errors
+	_ = s.writes.Do(func() error { // errors are reported through Failure
 		var kinds [3][]string
 		all := s.unsaved.below("")
 		for _, path := range slices.Sorted(maps.Keys(all)) {
@@ -58,6 +58,7 @@ func (s *Spool) Retry() {
 			}
 			kinds[kind] = append(kinds[kind], path)
 		}
+
 		for _, paths := range kinds {
 			for refusals := 0; len(paths) > 0 && refusals < maxRefusals; paths = paths[1:] {
 				if s.save(paths[0], true) != nil {
@@ -65,6 +66,7 @@ func (s *Spool) Retry() {
 				}
 			}
 		}
+
 		if s.HasUnsaved() {
 			return nil // on a nearly full disk, the reserve would take the space that those files need
 		}
@@ -88,9 +90,9 @@ func (s *Spool) Statfs() (unix.Statfs_t, error) {
 	})
 }
 
-// MayBeOutOfDate reports whether there is a sign of changes that neither the disk nor /run has: the disk refuses the first
-// writes of this boot, or an earlier agent of this boot could not make its copies. reportingFile alone is no such sign,
-// because every power cut leaves it.
+// MayBeOutOfDate reports whether changes may have been lost from both the disk and /run. That is so if the disk refuses
+// the first writes of this boot, or if an earlier agent in this boot could not write its copies. reportingFile alone is
+// not evidence, because every power cut leaves it behind.
 func (s *Spool) MayBeOutOfDate() bool {
 	if s.unsaved.isFirstAgent {
 		err := s.Failure()

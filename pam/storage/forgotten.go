@@ -11,29 +11,30 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Forgotten stands in for the tombstones that were deleted: it covers the request of each. The host takes no new
-// dossier of a request that it covers, whatever the clock says. Its times come from requests and never from the clock,
-// so it never covers a request that is made later.
+// Forgotten summarises deleted tombstones as time spans that cover their requests. The host accepts no new grant proof
+// for a covered request, whatever the clock says. The spans come from the requests and never from the clock, so they
+// never cover a request that is made later.
 type Forgotten struct {
-	// Expired covers tombstones whose last possible window was over. It refuses nothing that a right clock allows.
+	// Expired covers the tombstones whose last possible window was over. It refuses nothing that a correct clock would
+	// allow.
 	Expired broker.RequestSpan `json:"expired,omitzero"`
-	// Early covers tombstones that were deleted to make room, by person. It also covers that person's older requests
-	// that still wait for approval.
+	// Early covers the tombstones that were deleted to free space, by user. It also covers that user's older requests
+	// that are still waiting for approval.
 	Early map[statement.Person]broker.RequestSpan `json:"early,omitempty"`
-	// Anybody is Early for tombstones whose person is not known.
+	// Anybody is like Early, for tombstones whose user is not known.
 	Anybody broker.RequestSpan `json:"anybody,omitzero"`
 }
 
-// maxEarly is how many people Forgotten.Early tells apart. Those beyond it share Anybody, so the file does not
-// grow with a directory.
+// maxEarly is the most users in Forgotten.Early. Further users share Anybody, so that the file does not grow with the
+// size of the user directory.
 const maxEarly = 1024
 
-// Covers reports whether a deleted tombstone may have been that of a request.
+// Covers reports whether the request may have had a tombstone that was deleted.
 func (f *Forgotten) Covers(request broker.RequestSpan) bool {
 	return f.Expired.Covers(request) || f.Early[request.Person].Covers(request) || f.Anybody.Covers(request)
 }
 
-// Add covers one more request. The time now must be certain to have come.
+// Add extends f to cover a request. now must be a time that has certainly passed.
 func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 	if request.Until <= now {
 		request.Person = ""
@@ -51,7 +52,7 @@ func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 	f.Early[request.Person] = f.Early[request.Person].Join(request)
 }
 
-// Expire moves what is over by now to Expired.
+// Expire moves the spans that have ended by now to Expired.
 func (f *Forgotten) Expire(now statement.Time) {
 	if f.Anybody.Until <= now {
 		f.Expired = f.Expired.Join(f.Anybody)
@@ -65,8 +66,8 @@ func (f *Forgotten) Expire(now statement.Time) {
 	})
 }
 
-// Rewind corrects what was forgotten under clocks that were ahead. Requests from before now stay covered, and later
-// ones are not.
+// Rewind corrects spans that were added while clocks were ahead. Requests from before now stay covered, and later ones
+// no longer are.
 func (f *Forgotten) Rewind(now statement.Time) {
 	if expired := f.Expired; expired.Until > now {
 		f.Expired = broker.RequestSpan{}
@@ -78,17 +79,17 @@ func (f *Forgotten) Rewind(now statement.Time) {
 	}
 }
 
-// PutForgotten writes what stands in for deleted tombstones. On a full disk it uses the reserved room, because the
-// tombstones make room only after that.
+// PutForgotten saves the summary of deleted tombstones. On a full disk it uses the reserved space, because the
+// tombstones can be deleted only afterwards.
 func (s *Spool) PutForgotten(f Forgotten) error { return s.PutJSON(f, ForgottenFile) }
 
-// loadForgotten reads what stands in for deleted tombstones. A damaged file counts as covering every request up to the
-// newest time that this host has seen, and is replaced by one that says so.
+// loadForgotten reads the summary of deleted tombstones. A damaged file is replaced by one that covers every request up
+// to the newest time that this host has seen.
 func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
 	var f Forgotten
 	err := s.ReadJSON(&f, ForgottenFile)
 	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrHung) || IsShortage(err) {
-		return f // in the last two cases, Load fails
+		return f // after a hung read or a shortage, Load fails
 	}
 	f = Forgotten{Anybody: broker.WidestSpan(max(newest, statement.TimeOf(s.now())))}
 	s.log.Error("a state file is damaged; earlier requests that this host has not received yet must be submitted again", "file",
@@ -96,8 +97,8 @@ func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
 	return f
 }
 
-// DropRequests deletes the dossiers and then the tombstones of requests that Forgotten covers. In this order, no crash
-// leaves a dossier without its tombstone.
+// DropRequests deletes the grant proofs and then the tombstones of requests that Forgotten covers. In this order, a
+// crash never leaves a grant proof without its tombstone.
 func (s *Spool) DropRequests(requests []statement.Hash) {
 	for _, request := range requests {
 		s.keepUnsynced(dossierPath(broker.StemOf(request)), change{isRemoved: true})
@@ -108,8 +109,8 @@ func (s *Spool) DropRequests(requests []statement.Hash) {
 	}
 }
 
-// isTombstoneNeeded reports whether a file is a tombstone that must stay on disk for now, because the disk still has its
-// dossier or lacks what stands in for it.
+// isTombstoneNeeded reports whether path is a tombstone that cannot be deleted yet, because its grant proof is still on
+// disk or Forgotten is not saved.
 func (s *Spool) isTombstoneNeeded(path string) bool {
 	request, err := statement.ParseHash(strings.TrimSuffix(filepath.Base(path), ".json"))
 	return filepath.Dir(path) == TombstoneDir && err == nil &&

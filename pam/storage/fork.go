@@ -13,7 +13,8 @@ import (
 // stewards' keys may have signed either. So it stops granting. No later revision lifts the stop, because the thief could
 // sign that too. Only root does, by naming the branch to keep.
 
-// ForkHint is the way out of a fork. It has no hash to paste, because this host's own branch may be the thief's.
+// ForkHint tells root how to resolve a fork. It offers no hash to paste, because this host's own branch may be the
+// thief's.
 const ForkHint = "pim-hostd resolve-fork HASH, with the hash of the current revision from a steward's pim-ssh policy log"
 
 // PutFork writes the evidence of a fork.
@@ -27,6 +28,7 @@ func (s *Spool) CheckForks(chain policy.Chain) error {
 	if err != nil {
 		return err
 	}
+
 	var forks []error
 	for _, name := range names {
 		proof, _ := s.ReadProof(forkDir, name) // an unreadable file fails to parse
@@ -42,15 +44,17 @@ func (s *Spool) CheckForks(chain policy.Chain) error {
 	return errors.Join(forks...)
 }
 
-// IsConfirmed reports whether root has chosen this chain's revision of a number. Any other one is then known to be wrong.
+// IsConfirmed reports whether root has confirmed this chain up to the given revision. Any other revision with that
+// number is then known to be wrong.
 func (s *Spool) IsConfirmed(chain policy.Chain, revision uint64) bool {
 	data, _ := s.Read(keptBranchFile) // without it, nothing is confirmed
 	var kept statement.PolicyRef
 	return statement.DecodeStrict(data, &kept) == nil && revision <= kept.Revision && chain.Place(kept) == policy.Known
 }
 
-// KeepBranch saves that root confirms this host's history up to the revision with a hash, and returns that revision's
-// number. It fails if a fork remains. The agent lifts its stop when it next loads the state directory.
+// KeepBranch saves root's confirmation of this host's policy history up to the revision with the given hash, and
+// returns that revision's number. It fails if a fork remains. The agent resumes granting when it next loads the state
+// directory.
 func (s *Spool) KeepBranch(hash statement.Hash) (uint64, error) {
 	chain, host, err := s.Policy()
 	if err != nil {

@@ -33,12 +33,12 @@ func (s *Spool) loadIdentity() (crypto.Signer, error) {
 	return key, nil
 }
 
-// PublicKey returns the public half of a key in the form that statements use.
+// PublicKey returns the public half of a key in the form that signed messages use.
 func PublicKey(private crypto.Signer) (statement.Key, error) {
 	return statement.KeyOfPublic(private.Public())
 }
 
-// Sign returns the statement by which this machine enrols, signed with the token's secret and the identity.
+// Sign returns this host's enrolment message, signed with the token's secret and the identity key.
 func (e Enrolment) Sign(head statement.Head, machineID statement.Hash, hostKeys []statement.Key) (statement.Proof, error) {
 	public, publicErr := PublicKey(e.Identity)
 	secret, secretErr := ssh.NewSignerFromKey(e.Secret)

@@ -8,21 +8,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What pim-hostd doctor reads of a state directory, without changing it.
+// This file lets pim-hostd doctor read a state directory without changing it.
 
-// ReadPolicy is Policy for the spool in dir. Unlike NewSpool it makes no directories and changes no modes.
+// ReadPolicy is like Spool.Policy for the state directory dir. Unlike NewSpool, it creates no directories and changes
+// no modes.
 func ReadPolicy(dir string, log *slog.Logger) (policy.Chain, broker.Host, error) {
 	return (&Spool{dir: dir, log: log}).Policy()
 }
 
-// IsOfOtherMachine reports whether the spool in dir belongs to another machine-id.
+// IsOfOtherMachine reports whether the state directory dir belongs to another machine-id.
 func IsOfOtherMachine(dir string, machineID statement.Hash) bool {
 	s := Spool{dir: dir}
 	return s.Has(machineFile) && s.CheckMachine(machineID) == ErrOtherMachine
 }
 
-// ReadAddresses returns the addresses in this host's token, which people's ssh dials. A host that is not enrolled has
-// none.
+// ReadAddresses returns the addresses in this host's token, to which users connect with ssh. It returns nil if the host
+// is not enrolled.
 func ReadAddresses(dir string, log *slog.Logger) []string {
 	enrolment, err := (&Spool{dir: dir, log: log}).LoadEnrolment()
 	if err != nil {
@@ -31,7 +32,7 @@ func ReadAddresses(dir string, log *slog.Logger) []string {
 	return enrolment.TokenBody.Addresses
 }
 
-// ReadPoolTokenTime returns when this host's token was made; zero unless it is one of a pool. It only reads.
+// ReadPoolTokenTime returns when this host's token was created, or zero if it is not a pool token. It changes nothing.
 func ReadPoolTokenTime(dir string, log *slog.Logger) statement.Time {
 	enrolment, err := (&Spool{dir: dir, log: log}).LoadEnrolment()
 	if err != nil || enrolment.TokenBody.Pool == "" {

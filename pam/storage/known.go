@@ -7,17 +7,17 @@ import (
 	"sync"
 )
 
-// known is what the disk held when it last answered: the names in each directory that was listed, and the files that a
-// running agent reads again.
+// known caches the disk's content for use while the disk hangs. It holds the names in each directory that was listed,
+// and the files that a running agent reads repeatedly.
 type known struct {
 	mu      sync.Mutex
-	changes uint64 // counts changes to the disk, so that the result of an earlier read does not replace them
+	changes uint64 // counts writes, so that a read that began before a write is not cached
 	files   map[string]*change
-	size    int // of the files in directories
+	size    int // bytes cached for files in subdirectories
 	dirs    map[string]map[string]bool
 }
 
-// maxKnown is how many bytes of reports are remembered. If more were waiting when the disk hung, all wait for the disk.
+// maxKnown is how many bytes of reports are cached. If more were queued when the disk hung, sending waits for the disk.
 const maxKnown = 1 << 20
 
 func (k *known) version() uint64 {
@@ -66,13 +66,14 @@ func (k *known) noteMoved(from, to string) {
 	k.setName(to, true)
 }
 
-// setFile remembers a file if it is one that is read again; nil forgets it. The caller holds mu.
+// setFile caches a file if the agent reads that kind of file repeatedly. A nil c evicts it. The caller holds mu.
 func (k *known) setFile(path string, c *change) {
 	dir := filepath.Dir(path)
 	if old := k.files[path]; old != nil && dir != "." {
 		k.size -= len(old.data)
 	}
 	delete(k.files, path)
+
 	switch {
 	case c == nil:
 		return
@@ -84,13 +85,14 @@ func (k *known) setFile(path string, c *change) {
 	default:
 		return
 	}
+
 	if k.files == nil {
 		k.files = map[string]*change{}
 	}
 	k.files[path] = c
 }
 
-// setName notes a change to the disk. The caller holds mu.
+// setName updates the cached directory listing after a file was written or removed. The caller holds mu.
 func (k *known) setName(path string, exists bool) {
 	k.changes++
 	if names := k.dirs[filepath.Dir(path)]; names != nil && exists {

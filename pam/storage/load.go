@@ -18,7 +18,7 @@ type Contents struct {
 	Tombstones        map[statement.Hash]Tombstone
 	Contact           statement.Time
 	NewestTime        statement.Time
-	NewestTimeRemoved bool // by root, to say that it was wrong
+	NewestTimeRemoved bool // root deleted NewestTimeFile to say that its time was wrong
 	CertainTime       statement.Time
 	Forgotten         Forgotten
 	Epoch             Epoch
@@ -28,14 +28,15 @@ type Contents struct {
 }
 
 // Load reads the whole state directory. It fails if this host is not enrolled, if its enrolment cannot be read, or if a
-// hung disk or a shortage hid a file. Every other file that fails verification is set aside.
+// read failed because of a hung disk or a lack of descriptors or memory. Every other file that fails verification is
+// set aside.
 func (s *Spool) Load() (Contents, error) {
 	before := s.failedRead.Load()
 	c, err := s.load()
 	if failed := s.failedRead.Load(); failed != before {
 		return Contents{}, fmt.Errorf("state directory: %w", *failed)
 	}
-	_, _ = s.Read(EnrolledFile) // so that a host whose disk hangs before its first connection does not enrol again
+	_, _ = s.Read(EnrolledFile) // cache it, so that the host does not enrol again if the disk hangs before it connects
 	return c, err
 }
 
@@ -44,22 +45,26 @@ func (s *Spool) load() (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
+
 	c := Contents{Enrolment: enrolment, NewestTimeRemoved: !s.Has(NewestTimeFile)}
 	c.Contact = s.readTime(ContactFile)
 	c.NewestTime = s.readTime(NewestTimeFile)
 	c.CertainTime = s.readTime(CertainTimeFile)
 	c.Forgotten = s.loadForgotten(c.NewestTime)
+
 	if c.Chain, err = s.loadPolicies(enrolment.history); err != nil {
 		return Contents{}, err
 	}
 	if c.Chain.Ref() != enrolment.saved {
 		_ = s.putHistory(c.Chain) // the next start tries again
 	}
+
 	var outsidePool error
 	c.Enrolment.Host, outsidePool = enrolment.HostUnder(c.Chain)
 	c.Epoch, c.EpochError = s.LoadEpoch()
 	c.Enrolment.Host.Restored = c.Epoch.Created
 	c.Removed = s.loadRemoval(enrolment.Identity)
+
 	if c.Tombstones, err = s.loadTombstones(); err != nil {
 		return Contents{}, err
 	}
@@ -70,6 +75,7 @@ func (s *Spool) load() (Contents, error) {
 		return Contents{}, err
 	}
 	s.addSpans(c)
+
 	c.PolicyError = errors.Join(s.CheckNewest(c.Chain), s.CheckForks(c.Chain), outsidePool)
 	return c, nil
 }

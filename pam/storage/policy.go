@@ -18,7 +18,8 @@ func (s *Spool) PutPolicy(chain policy.Chain) error {
 	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
 }
 
-// putRevision writes the file that releases before 0.5.0 read. For a long history they must ask the brokers again.
+// putRevision writes the per-revision file that releases before 0.5.0 read. It skips this for a long history, which
+// those releases must fetch from the brokers again.
 func (s *Spool) putRevision(chain policy.Chain, revision uint64) error {
 	if chain.IsLong() {
 		return nil
@@ -30,13 +31,13 @@ func (s *Spool) putRevision(chain policy.Chain, revision uint64) error {
 // nothing until a broker answers.
 var HistoryFiles = []string{historyDir + "/verified", historyDir + "/verified.copy"}
 
-// enrolledHistory has a long history up to the token's revision. It is apart from HistoryFiles, which only the agent
-// writes, because a pool's token is renewed while the agent runs.
+// enrolledHistory holds a long policy history up to the token's revision. It is separate from HistoryFiles, which only
+// the agent writes, because a pool's token is renewed while the agent runs.
 const enrolledHistory = historyDir + "/enrolled"
 
 func (s *Spool) putHistory(chain policy.Chain) error {
 	data := policy.Save(chain)
-	return errors.Join(s.Put(data, HistoryFiles[1]), s.Put(data, HistoryFiles[0])) // the copy is never the older one
+	return errors.Join(s.Put(data, HistoryFiles[1]), s.Put(data, HistoryFiles[0])) // the copy goes first, so it is never older
 }
 
 // loadHistory returns the first intact copy of the history; the zero Chain if there is none.
@@ -57,6 +58,7 @@ func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 	if err != nil {
 		return chain, err
 	}
+
 	for _, name := range names {
 		if name <= PolicyName(chain.Ref().Revision) {
 			continue
@@ -66,6 +68,7 @@ func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 			s.SetAside(err, PolicyDir, name)
 			continue
 		}
+
 		next, err := chain.Adopt(proof)
 		var fork *policy.Fork
 		switch {
@@ -91,6 +94,7 @@ func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
 	if err != nil {
 		return policy.Chain{}, broker.Host{}, err
 	}
+
 	chain := enrolment.history
 	for {
 		next := PolicyName(chain.Ref().Revision + 1)
@@ -115,6 +119,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return s.PutJSON(chain.Ref(), NewestPolicyFile)
 	}
+
 	var newest statement.PolicyRef
 	if err == nil {
 		err = statement.DecodeStrict(data, &newest)
@@ -123,6 +128,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 		s.SetAside(err, NewestPolicyFile)
 		return fmt.Errorf("the file that names the newest policy revision is damaged: %w", err)
 	}
+
 	if chain.Place(newest) != policy.Known {
 		return fmt.Errorf("this host has verified policy revision %d before, but its file is now missing: restore "+
 			"%s, or wait for a broker to send it again", newest.Revision, s.Path(HistoryFiles[0]))
@@ -135,7 +141,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 
 // HasLostRevisions reports whether this host has verified a later revision than a chain's newest. It changes nothing.
 func (s *Spool) HasLostRevisions(chain policy.Chain) bool {
-	data, _ := s.Read(NewestPolicyFile) // CheckNewest reports what is wrong with it
+	data, _ := s.Read(NewestPolicyFile) // CheckNewest reports read errors
 	var newest statement.PolicyRef
 	return statement.DecodeStrict(data, &newest) == nil && chain.Place(newest) == policy.Ahead
 }

@@ -17,6 +17,7 @@ func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside erro
 		host.Labels = chain.Current().LabelsOf(host.Name, "", e.TokenBody.Labels)
 		return host, nil
 	}
+
 	for doc := range chain.Versions(1, policy.TopicPools) {
 		_, err := poolenrol.Find(doc, e.TokenBody.Pool, host.Name)
 		if err == nil {
@@ -37,6 +38,7 @@ func (s *Spool) ReplaceToken(data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	next, err := checkTokenFile(data)
 	token := next.TokenBody
 	switch {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// queuePrefix begins the name of a QueueCopy. A number follows, which is higher for a later one.
+// queuePrefix starts the file name of a QueueCopy. An increasing number follows it.
 const queuePrefix = "queued-"
 
 // QueueCopy is a file in /run with reports that are not signed yet, for the next agent. pam/report chooses its content.
@@ -29,7 +29,7 @@ func (s *Spool) NewQueueCopy() *QueueCopy {
 
 // QueueCopies returns the copies that earlier agents left, oldest first. Call it before NewQueueCopy.
 func (s *Spool) QueueCopies() (copies []*QueueCopy) {
-	entries, _ := os.ReadDir(s.unsaved.copyDir) // TakeOver has noted that reports may be lost
+	entries, _ := os.ReadDir(s.unsaved.copyDir) // on error, TakeOver has already noted that reports may be lost
 	for _, e := range entries {
 		digits, isQueue := strings.CutPrefix(e.Name(), queuePrefix)
 		if number, err := strconv.ParseUint(digits, 10, 63); isQueue && err == nil {
@@ -59,6 +59,7 @@ func (q *QueueCopy) Append(data []byte) {
 		q.Abandon()
 		return
 	}
+
 	f, err := os.OpenFile(q.path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err == nil {
 		_, err = f.Write(data)

@@ -28,7 +28,7 @@ func readDisk[T any](s *Spool, read func() (T, error)) (T, error) {
 // maxFile is the size limit in bytes for reading a file. A grant proof with a thousand decisions fits.
 const maxFile = 8 << 20
 
-// maxHistory is the same for the files with a policy history.
+// maxHistory is the size limit in bytes for files that contain a policy history.
 const maxHistory = 1 << 30
 
 // Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
@@ -47,12 +47,14 @@ func (s *Spool) Read(parts ...string) ([]byte, error) {
 		if !errors.Is(err, ErrHung) {
 			return data, err
 		}
+
 		c = s.known.file(path)
 		if c == nil {
 			s.failedRead.Store(new(err))
 			return nil, &fs.PathError{Op: "open", Path: s.Path(path), Err: err}
 		}
 	}
+
 	if c.isRemoved {
 		return nil, &fs.PathError{Op: "open", Path: s.Path(path), Err: fs.ErrNotExist}
 	}
@@ -95,6 +97,7 @@ func (s *Spool) List(dir string) ([]string, error) {
 	if err != nil && (len(changes) == 0 || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
+
 	names = slices.DeleteFunc(names, func(name string) bool {
 		_, isChanged := changes[name]
 		return isChanged
@@ -117,14 +120,16 @@ func (s *Spool) listDisk(dir string) (names []string, err error) {
 		}
 		s.failedRead.Store(new(err))
 	}
+
 	for _, e := range entries {
 		if atomicfile.IsTemporary(e.Name()) {
-			// This waits for a write that still uses the file. On a read-only disk it stays.
+			// Going through s.write waits for any write that still uses the file. On a read-only disk, the file stays.
 			_ = s.write(func() error { return os.Remove(s.Path(dir, e.Name())) })
 		} else {
 			names = append(names, e.Name())
 		}
 	}
+
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		s.known.noteListed(version, dir, names)
 	}

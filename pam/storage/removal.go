@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RemovedError is why nothing starts on a host that was removed, and why it follows no broker. The zero value is used
-// when the removal cannot be read.
+// RemovedError means that an operator removed this host, so it grants nothing and connects to no broker. The zero value
+// is used when the removal cannot be read.
 type RemovedError struct{ statement.Removal }
 
 func (d RemovedError) Error() string {
@@ -38,8 +38,8 @@ var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFi
 	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, reportingFile, SumsFile, ContactFile,
 	SudoBackupFile, HostKeysFile, StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
-// filesReplacedBy returns the files that a new enrolment starts without. An old token must not give back what a later
-// policy revision or restore took away, so those stay within one deployment.
+// filesReplacedBy returns the files to delete for a new enrolment. Within one deployment, the policy and a newer epoch
+// are kept, so that an old token cannot give back access that a later revision or restore removed.
 func (s *Spool) filesReplacedBy(e Enrolment) []string {
 	if !s.holdsSameChain(e.Chain) {
 		return append([]string{NewestPolicyFile, EpochFile, PolicyDir, historyDir}, hostFiles...)
@@ -56,6 +56,7 @@ func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
 	if history, _ := s.loadHistory(); history.Ref().Revision > 0 {
 		return history.Place(chain.Ref()) == policy.Known || chain.Place(history.Ref()) == policy.Known
 	}
+
 	for revision := uint64(1); revision <= chain.Ref().Revision; revision++ {
 		stored, err := s.ReadProof(PolicyDir, PolicyName(revision))
 		if err != nil {
@@ -69,14 +70,15 @@ func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
 	return same
 }
 
-// removeHostFiles removes files of an earlier enrolment before a new one. The enrolment and the removal go last, so
-// that an interrupted call can be repeated. Reports that still wait cannot be sent under another identity, so they move
-// to a directory unsent-TIME, and the new enrolment's numbers begin with a gap.
-// A host that brokers never accepted had no grants to report on.
+// removeHostFiles removes the files of an earlier enrolment. The enrolment and removal files go last, so that an
+// interrupted call can be repeated. Queued reports cannot be sent under another identity, so they move to a directory
+// unsent-TIME, and the new enrolment's numbers begin with a gap. That step is skipped if the brokers never accepted the
+// host, since it then had no grants to report on.
 func (s *Spool) removeHostFiles(names []string) error {
 	if err := s.forgetReportedEntries(); err != nil {
 		return err
 	}
+
 	var lost []string
 	if s.Has(EnrolledFile) {
 		lost, _ = s.List(ReportDir) // an interrupted call may have removed it
@@ -88,11 +90,13 @@ func (s *Spool) removeHostFiles(names []string) error {
 		}
 		s.log.Warn("kept the reports that the earlier enrolment had not sent", "directory", unsent)
 	}
+
 	for _, name := range names {
 		if err := os.RemoveAll(s.Path(name)); err != nil {
 			return fmt.Errorf("state directory: %w", err)
 		}
 	}
+
 	_, err := NewSpool(s.dir, s.log, s.now)
 	if err == nil && len(lost) > 0 {
 		err = s.PutNumber(sequenceFile, uint64(len(lost)))
@@ -107,6 +111,7 @@ func (s *Spool) loadRemoval(identity crypto.Signer) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	var body statement.Removal
 	if err == nil {
 		err = statement.DecodeStrict(proof.Payload, &body)
@@ -122,17 +127,18 @@ func (s *Spool) loadRemoval(identity crypto.Signer) error {
 	return RemovedError{body}
 }
 
-// UnknownHostFile exists while the brokers do not know this host: they refuse its enrolment, or were restored from a
-// backup that is older. No operator can remove such a host, so it may enrol with a new token without that.
+// UnknownHostFile exists while the brokers do not know this host, because they refuse its enrolment or were restored
+// from an older backup. No operator can remove such a host, so it may enrol with a new token without being removed
+// first.
 const UnknownHostFile = "unknown-host"
 
-// MayEnrolAgain reports whether this host is enrolled, and may enrol with another token all the same.
+// MayEnrolAgain reports whether this host is already enrolled but may enrol with a new token.
 func (s *Spool) MayEnrolAgain() bool {
 	return s.Has(EnrolmentFile) && (s.Has(RemovalFile) || s.Has(UnknownHostFile))
 }
 
-// forgetReportedEntries makes a host that brokers do not know report all its entries again: the brokers have
-// none of them, and the reports that still wait are signed by the identity that it gives up.
+// forgetReportedEntries makes a host that the brokers do not know report all its break-glass and console sessions
+// again. The brokers have none of them, and the queued reports are signed with the old identity.
 func (s *Spool) forgetReportedEntries() error {
 	if !s.Has(UnknownHostFile) {
 		return nil

@@ -6,26 +6,26 @@ import (
 	"pim-ssh/pam/storage/reserve"
 )
 
-// An end that is only in memory and in /run does not survive a reboot, and any user may be able to fill the disk. So the
-// spool reserves some room, and writes ends into it when the disk is full.
+// A revocation that is only in memory and in /run does not survive a reboot, and any user may be able to fill the disk.
+// So some space is reserved in the state directory, for saving the ends of grants when the disk is full.
 
-// Sizes of the room that is held for ends.
+// The file that reserves the space, and its sizes in bytes.
 const (
 	reserveFile = "room-for-ends"
 	reserveSize = 512 << 10
-	// reserveStep is how much room one end takes from the reserve. It is more than the size of the file, because
-	// whatever fills the disk takes some of it too.
+	// reserveStep is how much of the reserve is freed for one write. It exceeds the file's size, because whatever is
+	// filling the disk takes some of it too.
 	reserveStep = 16 << 10
 	// MinReserve is the smallest reserve that is worth making.
 	MinReserve = 64 << 10
 )
 
-// Reserve reserves room for ends, or as much as there is.
+// Reserve reserves disk space for saving the ends of grants, or less if the disk is nearly full.
 func (s *Spool) Reserve() {
-	_ = s.write(func() error { s.reserve(); return nil }) // Retry makes up for it
+	_ = s.write(func() error { s.reserve(); return nil }) // on failure, Retry reserves it later
 }
 
-// reserve is Reserve for a caller that holds writing.
+// reserve is Reserve for a caller that holds s.writing.
 func (s *Spool) reserve() {
 	var err error
 	for size := int64(reserveSize); size >= MinReserve; size /= 2 {
@@ -38,11 +38,11 @@ func (s *Spool) reserve() {
 	}
 }
 
-// ReservedBytes returns how much of that room is left.
+// ReservedBytes returns how much reserved space is left.
 func (s *Spool) ReservedBytes() int64 { return reserve.Placeholder(s.Path(reserveFile)).Size() }
 
-// withReserve repeats a write that a full disk refuses, each time with some more of the reserved room. The caller holds
-// writing.
+// withReserve retries a write while the disk is full, freeing more of the reserved space each time. The caller holds
+// s.writing.
 func (s *Spool) withReserve(write func() error) error {
 	err := write()
 	for IsFull(err) && s.ReservedBytes() > 0 {

@@ -18,8 +18,8 @@ import (
 // UnknownNumbers is how many numbers a host skips when it does not know which it has used.
 const UnknownNumbers = statement.UnknownReports
 
-// unusedFile exists beside the copies in /run while numbers are reserved and have no report yet. It has the last number that
-// was used and the last that is reserved, so that the next agent can use those between them.
+// unusedFile exists beside the copies in /run while some sequence numbers are reserved but not used. It holds the last
+// used and the last reserved number, so that a restarted agent can use the numbers in between.
 const unusedFile = "unused"
 
 // BeginReports calls TakeOver, marks the disk as in use, and leaves a gap in the numbers if any report may be lost. Only
@@ -28,6 +28,7 @@ func (s *Spool) BeginReports(runDir string) error {
 	if err := s.TakeOver(runDir); err != nil {
 		return err
 	}
+
 	dir := s.unsaved.copyDir
 	skip := dropOtherCopies(runDir, dir)
 	if s.unsaved.mayBeLost {
@@ -38,6 +39,7 @@ func (s *Spool) BeginReports(runDir string) error {
 		s.log.Warn("reports may have been lost when the agent last stopped; the audit log will show a gap", "numbers", skip)
 		s.SkipSequence(skip)
 	}
+
 	s.keep(reportingFile, change{})
 	setFlag(filepath.Join(dir, lostFile), false)
 	return nil
@@ -51,8 +53,9 @@ func (s *Spool) resumeNumbers() {
 	waiting := s.highestWaiting()
 	s.usedNumber = max(saved, waiting)
 	s.reservedNumber = s.usedNumber
+
 	var used, reserved uint64
-	note, _ := os.ReadFile(filepath.Join(s.unsaved.copyDir, unusedFile)) // without it, they are a gap
+	note, _ := os.ReadFile(filepath.Join(s.unsaved.copyDir, unusedFile)) // without this file, the unused numbers become a gap
 	if _, err := fmt.Sscan(string(note), &used, &reserved); err == nil && !s.unsaved.mayBeLost && saved <= reserved &&
 		max(used, waiting) < saved {
 		s.usedNumber = max(used, waiting)
@@ -61,7 +64,7 @@ func (s *Spool) resumeNumbers() {
 	s.noteUnused(s.reservedNumber)
 }
 
-// noteUnused keeps unusedFile true. The caller holds numbering.
+// noteUnused updates unusedFile. The caller holds s.numbering.
 func (s *Spool) noteUnused(reserved uint64) {
 	if s.unsaved.copyDir == "" {
 		return
@@ -74,7 +77,7 @@ func (s *Spool) noteUnused(reserved uint64) {
 
 // dropOtherCopies removes the copies that belong to earlier enrolments, and returns how many reports they had.
 func dropOtherCopies(runDir, own string) (lost uint64) {
-	entries, _ := os.ReadDir(runDir) // then there are no copies
+	entries, _ := os.ReadDir(runDir) // on error, assume that there are no copies
 	for _, e := range entries {
 		dir := filepath.Join(runDir, e.Name())
 		if !strings.HasPrefix(e.Name(), copyDirPrefix) || dir == own {
@@ -101,7 +104,7 @@ func (s *Spool) EndReports() {
 	}
 	s.Discard(reportingFile)
 	if !s.HasUnsaved() {
-		_ = os.RemoveAll(s.unsaved.copyDir) // what remains of it is still true
+		_ = os.RemoveAll(s.unsaved.copyDir) // if this fails, the remaining files are still accurate
 	}
 }
 
@@ -118,8 +121,8 @@ func (s *Spool) NextSequence(reports int) uint64 {
 	return s.usedNumber
 }
 
-// NoteUsed tells the next agent that the number from NextSequence is used. Until then only the report's file shows that,
-// so the file must not be removed. It touches only /run.
+// NoteUsed notes in /run that the number from NextSequence is used, in case the agent restarts. Until it is called, the
+// report's file is the only evidence of that, and must not be removed.
 func (s *Spool) NoteUsed() {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
@@ -154,7 +157,7 @@ func (s *Spool) CachedSequence() uint64 {
 	return s.lastUsed()
 }
 
-// lastUsed is LastSequence for a caller that holds numbering.
+// lastUsed is LastSequence for a caller that holds s.numbering.
 func (s *Spool) lastUsed() uint64 {
 	if s.usedNumber < s.reservedNumber {
 		return s.usedNumber
@@ -170,8 +173,8 @@ func (s *Spool) lastUsed() uint64 {
 	return s.usedNumber
 }
 
-// reserveUpTo saves the highest number that may be used. On a full disk it takes some of the space for ends now and
-// then, so that the disk is never UnknownNumbers behind.
+// reserveUpTo saves the highest number that may be used. On a full disk it occasionally uses the reserved space, so
+// that the saved number is never as much as UnknownNumbers behind.
 func (s *Spool) reserveUpTo(number uint64) {
 	const step = UnknownNumbers / 2
 	s.keep(sequenceFile, change{data: fmt.Appendln(nil, number), mayUseReserve: number/step != s.reservedNumber/step})

@@ -42,7 +42,7 @@ const (
 	SudoTakenFile          = "sudo-taken.json"  // what was taken from sudo's log and is not reported yet
 	SudoBackupFile         = "sudo-backup.json" // the lines of sudo's log in /run that are not reported yet
 	NewestTimeFile         = "floor"            // the newest time that this host has seen
-	CertainTimeFile        = "certain"          // a time that has come even if this host's clock is wrong
+	CertainTimeFile        = "certain"          // a time that has certainly passed, even if this host's clock is wrong
 	ForgottenFile          = "forgotten.json"   // a summary of deleted tombstones
 	PolicyDir              = "policy"
 	historyDir             = "history"
@@ -52,7 +52,7 @@ const (
 	forkDir                = "fork"             // evidence that stewards signed two revisions of one number
 	keptBranchFile         = "kept-branch.json" // the revision up to which root has confirmed this host's policy history
 	AsideDir               = "aside"            // files that failed verification
-	PrivilegesDir          = "surface"          // what was privileged before grants that are open
+	PrivilegesDir          = "surface"          // scans of privileged files, as baselines for open grants
 	StandingPrivilegesFile = "standing.json"    // the last report about privileges that exist without a grant
 	// the keys of sshd that the enrolment or a report last sent to brokers
 	HostKeysFile   = "host-keys.json"
@@ -67,14 +67,14 @@ type Spool struct {
 	log *slog.Logger
 	now func() time.Time
 
-	// writing is held while the disk is changed. The agent takes it only through writes, which limits the wait.
+	// writing is held while the disk is changed. The agent locks it only within s.writes.Do, which limits the wait.
 	writing       sync.Mutex
 	writes, reads Waiter
 	limitsReads   atomic.Bool           // see LimitReads
-	failedRead    atomic.Pointer[error] // the last read that says nothing about its file; see Load
+	failedRead    atomic.Pointer[error] // the last read error from a hung disk or a resource shortage; see Load
 	needsReserve  atomic.Bool           // the disk space that is reserved for revocations may have shrunk
 
-	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
+	// numbering guards the last report number that was used, and the last that is reserved on disk.
 	numbering                  sync.Mutex
 	usedNumber, reservedNumber uint64
 
@@ -92,7 +92,7 @@ func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error
 		}
 	}
 	info, err := os.Stat(dir)
-	if err == nil && info.Mode().Perm() != 0o700 { // on a read-only disk the agent still starts, and ends grants
+	if err == nil && info.Mode().Perm() != 0o700 { // only if needed: the agent must start on a read-only disk, to end grants
 		err = os.Chmod(dir, 0o700)
 	}
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 type Tombstone struct {
 	How EndedHow       `json:"how"`
 	At  statement.Time `json:"at"`
-	// Span decides when the tombstone expires. Files of 0.2.0 have none, and get the widest when they are read.
+	// Span decides when the tombstone expires. Files written by 0.2.0 have none, and get the widest possible span on
+	// loading.
 	Span broker.RequestSpan `json:"span,omitzero"`
 }
 
@@ -60,7 +61,7 @@ func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
 	err := s.PutJSON(t, path)
 	if !s.IsSaved(path) && IsFull(s.Failure()) {
 		s.DropDossier(broker.StemOf(request))
-		_ = s.writes.Do(func() error { return s.save(path, true) }) // else Retry saves it
+		_ = s.writes.Do(func() error { return s.save(path, true) }) // on failure, Retry saves it later
 	}
 	return err
 }
@@ -71,6 +72,7 @@ func (s *Spool) loadTombstones() (map[statement.Hash]Tombstone, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	found := map[statement.Hash]Tombstone{}
 	for _, name := range names {
 		request, err := statement.ParseHash(strings.TrimSuffix(name, ".json"))
@@ -96,8 +98,8 @@ func (s *Spool) readTombstone(name string) Tombstone {
 	return t
 }
 
-// addTombstones writes a tombstone for every end that a grant proof contains, because a broker may show the grant proof
-// again without it. On a host that was removed, it ends every grant.
+// addTombstones writes a tombstone for every grant proof that is marked as ended, because a broker could send the proof
+// again without that mark. On a host that was removed, it ends every grant.
 func (s *Spool) addTombstones(c Contents) error {
 	for _, d := range c.Dossiers {
 		request := d.Request.Hash()
@@ -106,6 +108,7 @@ func (s *Spool) addTombstones(c Contents) error {
 		if known || isLive {
 			continue
 		}
+
 		t := Tombstone{How: EndedByRevoke, At: statement.TimeOf(s.now())}
 		if d.Ended != nil {
 			t = Tombstone{How: HowEnded(d.Ended.How), At: d.Ended.At}

@@ -17,12 +17,12 @@ import (
 // Read and List find it, and copied to /run for the next agent. The caller then waits a moment for the disk. A change that
 // the disk refuses, or does not take in time, stays in memory until Retry has saved it.
 
-// unsaved is the changes that are not on disk.
+// unsaved holds the changes that are not on disk yet.
 type unsaved struct {
 	// TakeOver sets these.
 	copyDir      string // in /run; "": no copies are made
 	identity     string // the content of the identity file that the changes belong to
-	isFirstAgent bool   // since a boot or a clean stop
+	isFirstAgent bool   // this is the first agent since a boot or a clean stop
 	mayBeLost    bool   // an earlier agent may have had changes that have no copy
 
 	mu       sync.Mutex         // guards the rest, and the copies; never held while waiting for the disk
@@ -30,14 +30,14 @@ type unsaved struct {
 	uncopied map[string]bool
 	refusal  error     // why the disk last refused a change; nil once all are saved
 	busyPath string    // the file that is being written now
-	busyFrom time.Time // since when the disk has been working on one change; zero if it is idle
+	busyFrom time.Time // when the current write began; zero if there is none
 }
 
 // change is the new content of a file, or its removal.
 type change struct {
 	data          []byte
 	isRemoved     bool
-	mayUseReserve bool // even though it does not take access away
+	mayUseReserve bool // may use the reserved space even if it does not remove access
 }
 
 // removesAccess reports whether a file takes access away. Such files may use the reserved disk space, and are saved
@@ -47,7 +47,7 @@ func removesAccess(path string) bool {
 	return slices.Contains([]string{TombstoneDir, forkDir, NewestPolicyFile, EpochFile, RemovalFile, ForgottenFile}, first)
 }
 
-// Keep replaces a file, on disk or else in memory. The caller syncs the directory.
+// Keep replaces a file, and keeps the change in memory if the disk fails. The caller must sync the directory.
 func (s *Spool) Keep(data []byte, parts ...string) {
 	s.keepUnsynced(filepath.Join(parts...), change{data: data})
 }
@@ -57,19 +57,19 @@ func (s *Spool) Discard(parts ...string) { s.keep(filepath.Join(parts...), chang
 
 func (s *Spool) keep(path string, c change) {
 	s.stage(path, c)
-	_ = s.writes.Do(func() error { return s.save(path, true) }) // Failure has the error
+	_ = s.writes.Do(func() error { return s.save(path, true) }) // errors are reported through Failure
 }
 
 func (s *Spool) keepUnsynced(path string, c change) {
 	s.stage(path, c)
-	_ = s.writes.Do(func() error { return s.save(path, false) }) // Failure has the error
+	_ = s.writes.Do(func() error { return s.save(path, false) }) // errors are reported through Failure
 }
 
 // Rename renames a file. It fails only if the file cannot be read.
 func (s *Spool) Rename(dir, from, to string) error {
 	from = filepath.Join(dir, from)
 	to = filepath.Join(dir, to)
-	data, err := s.Read(from) // first, because a move that takes too long may still happen
+	data, err := s.Read(from) // read first, because a move that times out may still happen
 	if err == nil && s.move(from, to) != nil {
 		s.keep(to, change{data: data})
 		s.Discard(from)
@@ -110,7 +110,7 @@ func (s *Spool) write(change func() error) error {
 	})
 }
 
-// lockDisk takes writing, and notes that the disk is busy until unlock is called.
+// lockDisk locks s.writing, and marks the disk as busy until unlock is called.
 func (s *Spool) lockDisk(path string) (unlock func()) {
 	s.writing.Lock()
 	s.unsaved.setBusy(path)
@@ -131,12 +131,14 @@ func (s *Spool) stage(path string, c change) {
 	u := &s.unsaved
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	// A file that came and went while the disk hung leaves nothing to do. Otherwise memory would grow with every report.
+	// Forget a file that was both created and removed while the disk hung. Otherwise memory would grow with every
+	// report.
 	if c.isRemoved && s.writes.isOverdue() && u.changes[path] != nil && u.busyPath != path && s.known.isAbsent(path) {
 		delete(u.changes, path)
 		u.dropCopy(path)
 		return
 	}
+
 	if u.changes == nil {
 		u.changes = map[string]*change{}
 	}
@@ -152,6 +154,7 @@ func (s *Spool) save(path string, syncsDir bool) error {
 	if c == nil {
 		return nil
 	}
+
 	var err error
 	switch {
 	case c.isRemoved:
@@ -162,7 +165,7 @@ func (s *Spool) save(path string, syncsDir bool) error {
 		err = s.writeFile(path, c.data, syncsDir)
 	}
 	if errors.Is(err, errUnsaved) {
-		return nil // it waits for another change, whose refusal is the one to report
+		return nil // this change depends on another, whose error is the one to report
 	}
 
 	u.mu.Lock()
@@ -176,6 +179,7 @@ func (s *Spool) save(path string, syncsDir bool) error {
 		s.needsReserve.Store(true)
 		return err
 	}
+
 	s.known.noteSaved(path, *c)
 	if u.changes[path] == c {
 		delete(u.changes, path)
@@ -192,7 +196,7 @@ func (s *Spool) removeFile(path string, syncsDir bool) error {
 	_, err := os.Lstat(s.Path(path))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil // a read-only disk refuses even to remove this
+		return nil // checked first, because a read-only disk refuses even to remove a missing file
 	case s.isTombstoneNeeded(path):
 		return errUnsaved
 	case syncsDir:
@@ -205,6 +209,7 @@ func (s *Spool) writeFile(path string, data []byte, syncsDir bool) error {
 	if err := s.checkSameEnrolment(); err != nil {
 		return err
 	}
+
 	dir := filepath.Dir(s.Path(path))
 	err := atomicfile.WriteNoDirSync(s.Path(path), data, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -221,7 +226,7 @@ func (s *Spool) writeFile(path string, data []byte, syncsDir bool) error {
 // ErrNewEnrolment is the Failure of an agent that still runs after pim-hostd enrol.
 var ErrNewEnrolment = errors.New("the state directory belongs to a new enrolment, which the running agent does not use")
 
-// checkSameEnrolment keeps such an agent from adding its files to the new enrolment.
+// checkSameEnrolment keeps a running agent from writing its files after the host was enrolled again.
 func (s *Spool) checkSameEnrolment() error {
 	if s.unsaved.copyDir == "" {
 		return nil
@@ -247,7 +252,7 @@ func (u *unsaved) get(path string) *change {
 	return u.changes[path]
 }
 
-// below returns the changes whose paths have a prefix, without it.
+// below returns the changes whose paths start with prefix, keyed by the rest of the path.
 func (u *unsaved) below(prefix string) map[string]change {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -19,7 +19,7 @@ type Waiter struct {
 	Patience time.Duration // 0 means one second
 
 	mu      sync.Mutex
-	overdue int       // calls that nobody waits for any more
+	overdue int       // calls that timed out and are still running
 	since   time.Time // when the first of them began
 }
 
@@ -29,6 +29,7 @@ func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 	if w.isOverdue() {
 		return none, ErrHung
 	}
+
 	var err error
 	var isDone, isAbandoned bool // guarded by mu
 	began := time.Now()
@@ -43,6 +44,7 @@ func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 			w.overdue--
 		}
 	}()
+
 	patience := w.Patience
 	if patience == 0 {
 		patience = defaultPatience
@@ -53,6 +55,7 @@ func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 	case <-done:
 	case <-timer.C:
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if isDone {
@@ -74,7 +77,7 @@ func (w *Waiter) Do(call func() error) error {
 
 func (w *Waiter) isOverdue() bool { return w.overdueFor() > 0 }
 
-// overdueFor returns for how long the disk has kept a call, or 0 if no call is overdue.
+// overdueFor returns how long ago the first overdue call began, or 0 if no call is overdue.
 func (w *Waiter) overdueFor() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

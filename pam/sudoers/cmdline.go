@@ -22,12 +22,13 @@ func ParseCmdline(cmdline string) (Run, bool) {
 	if len(cmdline) >= system.BufferSize || path.Base(words[0]) != "sudo" {
 		return Run{}, false
 	}
+
 	run := Run{As: "root"}
 	shell := false
 	words = words[1:]
 	for len(words) > 0 && strings.HasPrefix(words[0], "-") && words[0] != "--" {
 		options := words[0][1:]
-		last := strings.TrimLeft(options, "AbEHkKnPSis") // those without a value
+		last := strings.TrimLeft(options, "AbEHkKnPSis") // skip the options that take no value
 		shell = shell || strings.ContainsAny(options, "is")
 		switch {
 		case last == "" && options != "":
@@ -41,6 +42,7 @@ func ParseCmdline(cmdline string) (Run, bool) {
 			return Run{}, false
 		}
 	}
+
 	if len(words) > 0 && words[0] == "--" {
 		words = words[1:]
 	}
@@ -53,7 +55,7 @@ func ParseCmdline(cmdline string) (Run, bool) {
 	return run, true
 }
 
-// MayMatch returns the commands among the rules by which sudo may have allowed the run.
+// MayMatch returns the commands in rules that could have allowed this run.
 func (r Run) MayMatch(rules []policy.SudoRule) []policy.Command {
 	var commands []policy.Command
 	for _, rule := range rules {

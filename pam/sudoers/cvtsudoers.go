@@ -35,7 +35,8 @@ type SpecCommands struct {
 	Commands []Item `json:"Commands"`
 }
 
-// Item is one thing by its kind: {"username": "alice"}, {"command": "ALL", "negated": true}, {"setenv": true}.
+// Item is a list element or option, keyed by its kind: {"username": "alice"}, {"command": "ALL", "negated": true},
+// {"setenv": true}.
 type Item map[string]any
 
 // String formats the item as sudoers does: alice, %sudo, #1001, !ALL.

@@ -16,6 +16,7 @@ func (t Tools) UnknownSettings(ctx context.Context, settings []string) ([]string
 	if known, err := t.understands(ctx, all); known || err != nil {
 		return nil, err
 	}
+
 	var unknown []string
 	for _, setting := range settings {
 		known, err := t.understands(ctx, "Defaults "+setting+"\n")
@@ -29,8 +30,8 @@ func (t Tools) UnknownSettings(ctx context.Context, settings []string) ([]string
 	return unknown, nil
 }
 
-// CheckPatterns returns an error unless this sudo matches each pattern as classic sudo does. A basic one knows a last *
-// at most. One that takes wildcards in other places compares them all as letters.
+// CheckPatterns returns an error unless this sudo matches each pattern as classic sudo does. A basic sudo supports at
+// most a trailing *. If it accepts wildcards in other places, it treats all of them as literal characters.
 func (t Tools) CheckPatterns(ctx context.Context, patterns []policy.Pattern) error {
 	if !t.Basic || len(patterns) == 0 {
 		return nil

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// terminalOptions returns the settings by which sudo logs the terminal of a recorded grant's runs; nil if it is not to.
-// Input stays out, since it holds passwords. So do pipes: sudo loses their end if the reader is slow. Without
-// ignore_iolog_errors a full disk would refuse runs, or make them hang.
+// terminalOptions returns the settings that make sudo log terminal output under a recorded grant, or nil if it should
+// not. Input is not logged, because it contains passwords. Nor are pipes, because sudo loses their last bytes if the
+// reader is slow. Without ignore_iolog_errors, a full disk would make runs fail or hang.
 func (t Tools) terminalOptions(g broker.Grant) []Item {
 	if g.Record == policy.RecordNone || t.TerminalLog == "" {
 		return nil
@@ -27,7 +27,7 @@ func (t Tools) terminalOptions(g broker.Grant) []Item {
 	return options
 }
 
-// defaultsLine sets options, whose values have no special characters, for the runs of an account.
+// defaultsLine returns a Defaults line that sets options for one account. The values must have no special characters.
 func defaultsLine(account statement.Account, options []Item) string {
 	var words []string
 	for _, option := range options {
@@ -49,7 +49,8 @@ func FormatSetting(name string, value any) string {
 	return fmt.Sprintf("%s=%v", name, value)
 }
 
-// probeTerminalLog clears TerminalLog where it cannot be used. A run has one I/O log, and an administrator's stays.
+// probeTerminalLog clears TerminalLog if it cannot be used. sudo writes only one I/O log per run, and one that an
+// administrator configured takes precedence.
 func (t Tools) probeTerminalLog(ctx context.Context) (_ Tools, err error) {
 	usable := false
 	if _, missing := os.Stat(t.Recorder); missing == nil && !t.Basic {

@@ -15,16 +15,17 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Tools are the programs that read sudoers, and the log that sudo writes: absolute paths without special characters.
+// Tools holds the paths of sudo's programs and logs. They must be absolute and have no special characters.
 type Tools struct {
 	Sudo       string // may be empty
 	Visudo     string
 	Cvtsudoers string
 	Sudoers    string // the first file that sudo reads; needed with Log
-	Log        string // where sudo logs what runs under a grant, in /run, where no disk can hold it up; empty: sudo logs nothing there
+	Log        string // sudo's log of runs under grants, in /run so that no disk delays it; empty for none
 
-	// TerminalLog is where sudo logs the terminal of a recorded grant's run, for the program Recorder to empty. Probe
-	// clears it if this sudo cannot, the administrator has such a log, or the program is missing.
+	// TerminalLog is the directory in which sudo logs terminal output under a recorded grant, for the program Recorder
+	// to consume. Probe clears it if this sudo cannot do that, an administrator has configured an I/O log, or Recorder
+	// is missing.
 	TerminalLog, Recorder string
 	LogsPipes             bool // set by Probe: this sudo cannot leave pipes out of that log
 
@@ -33,7 +34,7 @@ type Tools struct {
 	Basic bool
 }
 
-// What Probe shows to visudo. Without neededSyntax no host can enforce.
+// Sample rules that Probe passes to visudo. A host cannot enforce unless its sudo accepts neededSyntax.
 const (
 	neededSyntax  = "ALL, !#0 ALL=(ALL:ALL) !ALL\nnobody ALL=(root) NOPASSWD: /bin/true \"\", ALL, !sudoedit\n"
 	classicSyntax = "Defaults pam_acct_mgmt, pam_session\nnobody ALL=(root) NOTAFTER=20300101000000Z ALL\n"
@@ -45,8 +46,9 @@ const toolTimeout = 10 * time.Second
 // ErrNoAnswer means that visudo does not work just now, for example during an upgrade.
 var ErrNoAnswer = errors.New("cannot check which features sudo supports")
 
-// Probe returns the tools as this machine's sudo needs them, or why that sudo cannot enforce grants. It asks visudo,
-// which comes from the same build: sudo itself does not start in a process that, like ours, may not change its uid.
+// Probe returns t adjusted to the features of this machine's sudo, or an error if that sudo cannot enforce grants. It
+// tests visudo, which comes from the same build, because sudo itself does not start from a process that may not change
+// its uid, such as the agent.
 func (t Tools) Probe(ctx context.Context) (Tools, error) {
 	t.Visudo, t.Cvtsudoers = t.ofSudo(t.Visudo), t.ofSudo(t.Cvtsudoers)
 	if err := t.check(ctx, neededSyntax); err != nil {
@@ -55,11 +57,13 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 		}
 		return t, fmt.Errorf("this version of sudo does not support the rules that pim-ssh requires: %w", err)
 	}
+
 	classic, err := t.understands(ctx, classicSyntax)
 	t.Basic = !classic
 	if err != nil {
 		return t, err
 	}
+
 	if t.Log != "" {
 		free, err := t.isLogFree(ctx)
 		if err != nil {
@@ -75,8 +79,9 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 	return t, nil
 }
 
-// ofSudo returns the tool that belongs to the program to which Sudo is a link: the one with its extension, as for
-// sudo.ws, or else the one in its directory. Whoever moved that link may have left the tool's own as it was.
+// ofSudo returns the version of tool that belongs to the target of Sudo, if Sudo is a symlink. That is the tool with
+// the target's extension, as for sudo.ws, or else the tool in the target's directory. Whoever switched sudo's link may
+// not have switched the tool's.
 func (t Tools) ofSudo(tool string) string {
 	target, err := filepath.EvalSymlinks(t.Sudo)
 	if err != nil || t.Sudo == "" || target == t.Sudo {
@@ -92,8 +97,9 @@ func (t Tools) ofSudo(tool string) string {
 	return own
 }
 
-// isLogFree reports whether sudo can write our log without taking anything from an administrator: sudo has one log
-// file, and one format for that file and syslog. Sudoers that cannot be read may set either.
+// isLogFree reports whether sudo can write our log without overriding an administrator's settings. sudo has only one
+// log file, and one format for both that file and syslog. If sudoers cannot be read, it might set either, so the result
+// is false.
 func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 	if can, err := t.understands(ctx, logDefaults("nobody", t.Log)); !can || t.Basic {
 		return false, err
@@ -106,7 +112,7 @@ func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 	})
 }
 
-// lacksDefaults reports whether sudoers can be read, and have no line of Defaults that fits.
+// lacksDefaults reports whether sudoers can be read and has no Defaults line for which fits is true.
 func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (bool, error) {
 	out, err := system.Runner{Timeout: toolTimeout}.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json",
 		"-s", "aliases,privileges", t.Sudoers)
@@ -120,8 +126,9 @@ func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (boo
 	return err == nil && unread == nil && !slices.ContainsFunc(all.Defaults, fits), nil
 }
 
-// CheckNames returns an error unless a basic sudo reads each name to its end. Within quotes sudo-rs stops at a
-// character that it does not know, and takes "o'brien" for the account o. Without quotes it refuses that character.
+// CheckNames returns an error if a basic sudo would truncate any of the names. Within quotes, sudo-rs stops at a
+// character that it does not know, and so reads "o'brien" as the account o. Without quotes it rejects the character,
+// which is what CheckNames tests.
 func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error {
 	for _, name := range names {
 		if !t.Basic || name.IsPlain() {
@@ -139,8 +146,8 @@ func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error
 	return nil
 }
 
-// understands reports whether visudo takes a text. A refusal counts only if visudo then takes the empty text: one that
-// is broken must not seem to know nothing.
+// understands reports whether visudo accepts text. A rejection counts only if visudo then accepts empty input, so that
+// a broken visudo is not mistaken for one that lacks the feature.
 func (t Tools) understands(ctx context.Context, text string) (bool, error) {
 	err := t.check(ctx, text)
 	known := err == nil
@@ -153,13 +160,13 @@ func (t Tools) understands(ctx context.Context, text string) (bool, error) {
 	return known, nil
 }
 
-// check has visudo read a text. Not every sudo-rs knows "-" as a file.
+// check runs visudo on text. It uses /dev/stdin, because some versions of sudo-rs do not accept "-".
 func (t Tools) check(ctx context.Context, text string) error {
 	_, err := system.Runner{Stdin: []byte(text), Timeout: toolTimeout}.Run(ctx, t.Visudo, "-c", "-s", "-f", "/dev/stdin")
 	return err
 }
 
-// isRefusal reports whether a tool ran to its end, and did not take its input.
+// isRefusal reports whether a tool ran normally and rejected its input.
 func isRefusal(err error) bool {
 	exit := new(exec.ExitError)
 	return errors.As(err, &exit) && exit.ExitCode() == 1

@@ -55,8 +55,9 @@ func RulesOf(g broker.Grant) []Rule {
 // each was parsed by a grammar without the special characters of sudoers, and is parsed again here, because sudo
 // obeys this text as root.
 //
-// A basic sudo has no NOTAFTER: the timers remove the file, and PAM refuses. Its ALL is without sudoedit, for which it
-// may ask no PAM: the editor would be in no grant's unit, and could save its file after the window.
+// A basic sudo has no NOTAFTER, so expiry relies on the timers removing the file and on PAM refusing. Its ALL excludes
+// sudoedit, for which it may skip PAM: the editor would run outside the grant's unit, and could save its file after the
+// window.
 func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "# pim-ssh grant %s; written by pim-hostd, removed when its window ends\n", stem.Grant())
@@ -64,6 +65,7 @@ func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 		if err := r.check(); err != nil {
 			return nil, err
 		}
+
 		end := "NOTAFTER=" + r.NotAfter + " "
 		command := r.Command.Sudoers()
 		if t.Basic {
@@ -72,6 +74,7 @@ func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 				command += ", !sudoedit"
 			}
 		}
+
 		as := r.As.Sudoers()
 		if r.isFullRoot() {
 			as = anyUserAndGroup
@@ -99,6 +102,7 @@ func readBack(data []byte, log string, terminal []Item) ([]Rule, error) {
 	if err := statement.DecodeStrict(data, &file); err != nil {
 		return nil, err
 	}
+
 	var rules []Rule
 	for _, spec := range file.Specs {
 		rule, err := spec.rule()
@@ -107,6 +111,7 @@ func readBack(data []byte, log string, terminal []Item) ([]Rule, error) {
 		}
 		rules = append(rules, rule)
 	}
+
 	var want []Defaults
 	if len(rules) > 0 && log != "" {
 		want = []Defaults{{
@@ -133,12 +138,14 @@ func (s Spec) rule() (r Rule, err error) {
 	if host != "ALL" || len(s.Commands) != 1 {
 		return r, fmt.Errorf("unexpected rule %+v", s)
 	}
+
 	c := s.Commands[0]
 	as, errAs := single(c.Users, "username")
 	command, errCommand := single(c.Commands, "command")
 	if err := errors.Join(errAs, errCommand); err != nil {
 		return r, err
 	}
+
 	r = Rule{Account: statement.Account(account), As: statement.Account(as), Command: policy.Command(command)}
 	if c.Groups != nil {
 		r.As = "root"
@@ -147,6 +154,7 @@ func (s Spec) rule() (r Rule, err error) {
 			return r, fmt.Errorf("unexpected rule %+v", s)
 		}
 	}
+
 	if path, bare := strings.CutSuffix(command, ` ""`); bare {
 		r.Command = policy.Command(path)
 	} else if r.Command != policy.All && !strings.Contains(command, " ") {
@@ -166,13 +174,14 @@ func single(items []Item, kind string) (string, error) {
 	return "", fmt.Errorf("got %v, expected one %s", items, kind)
 }
 
-// notAfterOf returns the end of a command. It refuses options other than those of our rules: an end, no password, and
-// for ALL the option that sudo adds itself.
+// notAfterOf returns a command's NOTAFTER. It rejects any option other than those of our rules: NOTAFTER, NOPASSWD, and
+// the setenv that sudo itself adds for ALL.
 func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 	set := Item{}
 	for _, option := range options {
 		maps.Copy(set, option)
 	}
+
 	password := true
 	for name, value := range set {
 		switch name {
@@ -188,6 +197,7 @@ func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 			return "", fmt.Errorf("unexpected option %s", name)
 		}
 	}
+
 	if password {
 		return "", errors.New("the rule would ask for a password")
 	}
@@ -195,11 +205,12 @@ func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 }
 
 // verify has sudo's own parsers read the text, and compares the result with the intended rules. A basic sudo cannot
-// say what it has read, only whether it takes the text and its names.
+// print what it parsed, so there verify checks only that the text and the account names are accepted.
 func (t Tools) verify(ctx context.Context, text []byte, want []Rule, terminal []Item) error {
 	if err := t.check(ctx, string(text)); err != nil {
 		return err
 	}
+
 	if t.Basic {
 		var names []statement.Account
 		for _, r := range want {
@@ -208,11 +219,13 @@ func (t Tools) verify(ctx context.Context, text []byte, want []Rule, terminal []
 		slices.Sort(names)
 		return t.CheckNames(ctx, slices.Compact(names)...)
 	}
+
 	runner := system.Runner{Stdin: text, Timeout: toolTimeout}
 	parsed, err := runner.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
 	if err != nil {
 		return err
 	}
+
 	got, err := readBack(parsed, t.Log, terminal)
 	if err != nil {
 		return fmt.Errorf("%s does not read the generated rules as intended: %w", t.Cvtsudoers, err)
@@ -233,6 +246,7 @@ func (t Tools) WriteRules(ctx context.Context, dir string, g broker.Grant) error
 	if len(rules) == 0 {
 		return nil
 	}
+
 	text, err := t.render(g.Stem, rules)
 	if err != nil {
 		return err
@@ -244,6 +258,7 @@ func (t Tools) WriteRules(ctx context.Context, dir string, g broker.Grant) error
 	if terminal != nil {
 		text = append(text, defaultsLine(g.SudoCaller(), terminal)...)
 	}
+
 	if err := t.verify(ctx, text, rules, terminal); err != nil {
 		return fmt.Errorf("cannot write the sudo rules of %s: %w", g.ID, err)
 	}

@@ -8,9 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What pam/doctor and pam/enforce ask about the rules that a host already has.
+// pam/doctor and pam/enforce use these methods to inspect a host's existing rules.
 
-// UserNames lists the users of a rule, separated by commas, without the signs for their kind.
+// UserNames lists the users of a rule, separated by commas, without prefixes such as % or #.
 func (s Spec) UserNames() string {
 	var names []string
 	for _, user := range s.Users {

@@ -12,14 +12,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// codes holds the codes of open requests. Each request becomes an event of the record for ever, and everybody with an
-// account here may try. So people who are eligible for nothing get no code, and the others get few.
+// codes holds the confirmation codes of open requests. Each request stays in the audit log for ever, and any account on
+// the host can make one. So users who are eligible for nothing get no code, and the others are rate limited.
 type codes struct {
 	Config
 
 	mu     sync.Mutex // guards open and madeAt
 	open   map[request]openCode
-	madeAt map[uint32][]time.Duration // for whom, and when in the last hour; boottime
+	madeAt map[uint32][]time.Duration // by uid, the boottimes of the codes issued in the last hour
 }
 
 type openCode struct {
@@ -29,7 +29,7 @@ type openCode struct {
 
 const (
 	maxOpenPerUID = 3
-	maxOpen       = 32 // as many as brokers hold of one host
+	maxOpen       = 32 // the most that the brokers hold for one host
 	maxPerHour    = 10 // for one account
 )
 
@@ -43,9 +43,11 @@ func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
 	if known, asked := c.open[r]; asked {
 		return known.code, known.until - now, nil
 	}
+
 	if err := c.checkLimits(r.uid); err != nil {
 		return "", 0, err
 	}
+
 	var random [5]byte
 	if _, err := io.ReadFull(c.Random, random[:]); err != nil {
 		return "", 0, fmt.Errorf("cannot generate a confirmation code: %w", err)
@@ -54,13 +56,14 @@ func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
 	made := openCode{statement.NewAskCode(random), now + life}
 	c.open[r] = made
 	c.madeAt[r.uid] = append(c.madeAt[r.uid], now)
+
 	c.Log.Info("sudo command requested", "account", r.account, "as", r.As, "command", r.command, "role", r.Role, "code",
 		made.code.Display())
 	c.reportRequest(r, made.code)
 	return made.code, life, nil
 }
 
-// dropExpired drops what is over. The caller holds mu.
+// dropExpired removes expired codes, and issue times that are an hour old. The caller holds mu.
 func (c *codes) dropExpired(now time.Duration) {
 	maps.DeleteFunc(c.open, func(_ request, o openCode) bool { return now >= o.until })
 	for uid, all := range c.madeAt {
@@ -73,7 +76,7 @@ func (c *codes) dropExpired(now time.Duration) {
 	}
 }
 
-// checkLimits reports why an account gets no further code now. The caller holds mu.
+// checkLimits returns an error if an account may not get another code now. The caller holds mu.
 func (c *codes) checkLimits(uid uint32) error {
 	own := 0
 	for r := range c.open {

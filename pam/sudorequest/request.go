@@ -25,7 +25,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Config is what a Server needs of the host.
+// Config holds a Server's dependencies.
 type Config struct {
 	Agent  *agent.Agent
 	Report func(statement.Report) // queues a report for the brokers
@@ -40,33 +40,37 @@ type Server struct {
 	codes codes
 }
 
-// New makes a Server that has given no code yet.
+// New returns a Server with no open requests.
 func New(c Config) *Server {
 	return &Server{c: c, codes: codes{Config: c, open: map[request]openCode{}, madeAt: map[uint32][]time.Duration{}}}
 }
 
-// request is what one account asks to run here, and why. The same words again are the same request.
+// request is one account's request to run a command on this host. It is a map key, so an identical request gets the
+// same code.
 type request struct {
 	uid     uint32
 	account statement.Account
-	command string // in wire.CommandLine's words
+	command string // as formatted by wire.CommandLine
 	why     string
 	statement.CommandRequest
 }
 
-// Bounds on what somebody may type. The reason of the request to the brokers has room for both, and approvers read it.
+// Length limits for the command and the reason. Both must fit into the reason of the request to the brokers, which
+// approvers read.
 const (
 	maxAskedCommand = 600
 	maxAskedWhy     = 300
 )
 
-// answer allows, refuses with a reason, or answers with a code. A question that only waits for its grant is answered
-// with nothing. The kernel says who asks, and the verified policy says what they may ask for.
+// answer allows a command, refuses it with a reason, or returns a confirmation code. A caller that already has a code
+// and is waiting for its grant gets an empty answer. The kernel identifies the caller, and the verified policy decides
+// what they may request.
 func (s *Server) answer(q *wire.Ask, p *system.Peer) wire.Answer {
 	refuse := func(why error, hint string) wire.Answer { return wire.Answer{Text: agent.RefusalText(why, hint)} }
 	if p.EffectiveUID != p.RealUID {
 		return refuse(errors.New("a setuid program cannot request a command"), "")
 	}
+
 	now := s.c.Agent.Snapshot()
 	uid, hint, err := s.c.Agent.CheckSudoCaller(q.User, p)
 	switch {
@@ -75,10 +79,12 @@ func (s *Server) answer(q *wire.Ask, p *system.Peer) wire.Answer {
 	case err != nil:
 		return refuse(err, hint)
 	}
+
 	r, err := readRequest(q, uid)
 	if err != nil {
 		return refuse(err, "")
 	}
+
 	allowed, err := s.c.Agent.MaySudo(r.account, r.uid, func(rules []policy.SudoRule) bool {
 		return coverageOf(rules, r) != notCovered
 	})
@@ -88,6 +94,7 @@ func (s *Server) answer(q *wire.Ask, p *system.Peer) wire.Answer {
 	case allowed || q.Code != "":
 		return wire.Answer{Allow: allowed}
 	}
+
 	if hint, err := chooseRole(now, &r); err != nil {
 		return refuse(err, hint)
 	}
@@ -98,7 +105,7 @@ func (s *Server) answer(q *wire.Ask, p *system.Peer) wire.Answer {
 	return wire.Answer{Seconds: uint32(left / time.Second), Text: string(code) + " " + string(r.Role)}
 }
 
-// readRequest parses a question. It may leave out the role and the duration.
+// readRequest parses and validates a query. The role and the duration are optional.
 func readRequest(q *wire.Ask, uid uint32) (r request, err error) {
 	r = request{uid: uid, account: statement.Account(q.User), command: q.Command, why: q.Why}
 	if r.As, err = statement.ParseAccount(q.As); err != nil {
@@ -116,6 +123,7 @@ func readRequest(q *wire.Ask, uid uint32) (r request, err error) {
 		}
 		r.Duration = statement.Seconds(seconds)
 	}
+
 	if !filepath.IsAbs(r.command) {
 		return r, fmt.Errorf("command %.40q: expected an absolute path", r.command)
 	}
@@ -158,8 +166,8 @@ func coverageOf(rules []policy.SudoRule, r request) coverage {
 	return best
 }
 
-// resolveDir is a rule's command with its directory as it is on this machine: sudo compares files, and /bin may be
-// /usr/bin.
+// resolveDir returns a rule's command with the symlinks in its directory resolved, because sudo compares files and /bin
+// may be /usr/bin.
 func resolveDir(command policy.Command) string {
 	path, arguments, given := strings.Cut(string(command), " ")
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
@@ -173,7 +181,8 @@ func resolveDir(command policy.Command) string {
 	return path
 }
 
-// chooseRole fills in the role and the duration that the question left out, or refuses and says what to type next.
+// chooseRole fills in the role and the duration if the request left them out. If it refuses the request, hint says what
+// to type next.
 func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	const listRoles = "pim-ssh roles, on your workstation"
 	role, fits := roleFor(s, *r)
@@ -183,6 +192,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	case !fits:
 		return listRoles, fmt.Errorf("none of the roles that you can request allows that command as %s on %s", r.As, s.Host.Name)
 	}
+
 	rule := s.Chain.Current().Roles[role]
 	r.Role = role
 	if r.Duration == 0 {
@@ -191,6 +201,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	if r.Duration > rule.Longest {
 		return "--for " + text.Duration(rule.Longest), fmt.Errorf("the role %s can be requested for at most %s", role, text.Duration(rule.Longest))
 	}
+
 	if s.Stopped != nil {
 		return "", fmt.Errorf("granting has stopped on this host: %w", s.Stopped)
 	}
@@ -204,13 +215,15 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	return "", nil
 }
 
-// roleFor finds the narrowest role that allows the command, and the first by name among equals. It never
-// chooses an emergency role, which opens without approval and raises an alarm.
+// roleFor finds the narrowest role that allows the command, breaking ties by name. Unless the request names it, it
+// never chooses an emergency role, which needs no approval and raises an alert.
 func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool) {
 	doc := s.Chain.Current()
 	person := ownerOf(doc, r.account)
-	// Only a token says in which groups somebody from a directory is. Their request is refused if it is none of these.
+	// Only an ID token shows the groups of a directory user, so assume that they are eligible. If they are not, their
+	// request is refused later.
 	mayBeInDirectory := person == "" && !doc.AccountIsTaken(r.account) && !(system.Account{UID: r.uid}).IsSystem()
+
 	best := notCovered
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		role := doc.Roles[name]
@@ -226,7 +239,7 @@ func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool)
 	return found, best != notCovered
 }
 
-// ownerOf is the person whose account it is; "" when it is nobody's.
+// ownerOf returns the user who owns an account, or "" if there is none.
 func ownerOf(doc *policy.Document, account statement.Account) statement.Person {
 	for name, person := range doc.People {
 		if person.Account == account && account != "" {

@@ -14,27 +14,28 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Every account may connect to the socket of pim-ssh sudo, and to no other. So the server answers few questions at a
-// time, keeps each place taken for a moment after the answer, and gives one account two places at most: a flood
-// costs the agent little, delays neither sudo nor sshd, and delays other people by a fraction of a second.
+// Any account may connect to the socket of pim-ssh sudo. So the server handles few connections at a time, keeps each
+// slot occupied briefly after answering, and gives one account at most two slots. A flood then costs the agent little,
+// delays neither sudo nor sshd, and delays other users by a fraction of a second.
 const (
 	maxRequests       = 16
 	maxRequestsPerUID = 2
 	requestPause      = 20 * time.Millisecond
 )
 
-// Listen makes the socket at which people ask. It is never systemd's: so a connection fails at once while no agent
-// runs, and whoever typed the command sees that.
+// Listen creates the socket for pim-ssh sudo. It does not use systemd's socket activation, so that the user gets an
+// error at once if no agent is running.
 func Listen(path string) (*net.UnixListener, error) { return agent.Listen(path, -1, 0o666) }
 
-// Serve answers on a socket of Listen until ctx ends, and removes it. Errors of a question are logged for debugging
-// only: anybody can cause them.
+// Serve answers queries on a socket from Listen until ctx ends, and then removes the socket. Failed queries are logged
+// only at debug level, because anybody can cause them.
 func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	path := l.Addr().String()
 	defer os.Remove(path) // so that a connection fails at once
 	d := agent.NewListener(l, s.c.Clock, s.c.Log.With("socket", path))
 	d.MaxAtOnce = maxRequests
 	var active inflight.Counter[uint32] // by uid
+
 	err := d.Serve(ctx, func(t *agent.Conn) {
 		if err := s.answerRequest(t, &active); err != nil {
 			s.c.Log.Debug("cannot answer pim-ssh sudo", "error", err)
@@ -56,11 +57,13 @@ func (s *Server) answerRequest(t *agent.Conn, active *inflight.Counter[uint32]) 
 		return fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
+
 	release, ok := active.Take(p.RealUID, inflight.Limits{Total: maxRequests, PerKey: maxRequestsPerUID})
 	if !ok {
 		return fmt.Errorf("uid %d has too many connections", p.RealUID)
 	}
 	defer release()
+
 	q, err := wire.ReadQuestion(t)
 	if err != nil {
 		return fmt.Errorf("pid %d: %w", p.PID, err)

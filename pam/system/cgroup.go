@@ -33,7 +33,7 @@ func Hierarchies(root string) ([]Hierarchy, error) {
 	return found, nil
 }
 
-// Cgroup is a cgroup: the same path in every hierarchy that has it.
+// Cgroup is one control group. Dirs holds its directory in every hierarchy that has it.
 type Cgroup struct {
 	Dirs []string
 }
@@ -91,7 +91,7 @@ func (c Cgroup) Make() error {
 // OpenCgroup is a cgroup whose cgroup.procs files are open, so that a process can be moved there at once.
 type OpenCgroup struct {
 	cgroup Cgroup
-	fds    []int // of cgroup.procs, one in every hierarchy
+	fds    []int // the open cgroup.procs file of each hierarchy
 }
 
 // Open makes the cgroup and opens its cgroup.procs files. The caller closes them.
@@ -99,6 +99,7 @@ func (c Cgroup) Open() (*OpenCgroup, error) {
 	if err := c.Make(); err != nil {
 		return nil, err
 	}
+
 	o := &OpenCgroup{cgroup: c}
 	for _, dir := range c.Dirs {
 		fd, err := unix.Open(filepath.Join(dir, "cgroup.procs"), unix.O_RDWR|unix.O_CLOEXEC, 0)
@@ -223,8 +224,8 @@ func (c Cgroup) PIDs() ([]int, error) {
 
 // Kill kills every process in the cgroup and below it, and returns when none is left. cgroup.kill reaches all of them
 // at once. Where it does not exist (v1, Linux < 5.14), Kill signals the listed processes until the list is empty, so
-// that a process that was forked meanwhile does not escape. It freezes them first: one that forks and exits without end
-// could be gone each time its signal comes.
+// that a newly forked process cannot escape. It freezes them first, because a process that keeps forking and exiting
+// could otherwise outrun the signals.
 func (c Cgroup) Kill(ctx context.Context) error {
 	defer c.setFreeze("0")
 	for {
@@ -235,10 +236,12 @@ func (c Cgroup) Kill(ctx context.Context) error {
 				return err
 			}
 		}
+
 		pids, err := c.PIDs()
 		if err != nil || len(pids) == 0 {
 			return err
 		}
+
 		c.setFreeze("1")
 		c.Signal(pids, unix.SIGKILL)
 		select {
@@ -256,8 +259,8 @@ func (c Cgroup) setFreeze(state string) {
 	}
 }
 
-// maxPidfds is how many pidfds are open at a time: descriptors are limited, but each round lists the whole cgroup
-// again.
+// maxPidfds is how many pidfds are open at a time. More would use up descriptors, and fewer would mean listing the
+// whole cgroup more often.
 const maxPidfds = 256
 
 // Signal sends signals to those of pids that are in the cgroup. It opens their pidfds before it lists the cgroup, so
@@ -272,6 +275,7 @@ func (c Cgroup) Signal(pids []int, signals ...unix.Signal) {
 				_ = unix.Close(fd) // the pid is listed twice: it is in another hierarchy too
 			}
 		}
+
 		live, _ := c.PIDs() // without the list no process gets a signal
 		slices.Sort(live)
 		for pid, fd := range pidfds {

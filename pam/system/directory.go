@@ -14,7 +14,7 @@ import (
 var ErrNameServiceHangs = errors.New("the name service does not answer: check sssd and its directory")
 
 const (
-	// maxLookups bounds the calls into libc at a time. Each holds a thread, and cannot be ended.
+	// maxLookups limits concurrent calls into libc. Each occupies a thread and cannot be cancelled.
 	maxLookups = 8
 	// maxNames bounds the names that wait for a call, and those whose last answer is remembered.
 	maxNames = 16384
@@ -61,12 +61,14 @@ func askLibc(account statement.Account) (uint32, error) {
 	return uint32(uid), err
 }
 
-// uid returns within AgentTimeout. A call that takes longer continues, and its answer is remembered.
+// uid looks up an account's uid, waiting at most AgentTimeout. A slower lookup continues in the background, and its
+// result is cached.
 func (d *directory) uid(account statement.Account) (uint32, error) {
 	wait := AgentTimeout
 	if d.hangs() {
 		wait = briefWait
 	}
+
 	d.mu.Lock()
 	uid, isKnown := d.last[account]
 	l := d.pending[account]
@@ -76,6 +78,7 @@ func (d *directory) uid(account statement.Account) (uint32, error) {
 		go d.run(account, l)
 	}
 	d.mu.Unlock()
+
 	if isKnown {
 		wait = briefWait
 	}
@@ -86,6 +89,7 @@ func (d *directory) uid(account statement.Account) (uint32, error) {
 		case <-time.After(wait - time.Since(l.begun)):
 		}
 	}
+
 	if !isKnown {
 		return 0, ErrNameServiceHangs
 	}

@@ -13,11 +13,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// NameServiceTimeout is how long one run of getent may take. A directory can hang; a process can be ended, and a call
-// into libc cannot.
+// NameServiceTimeout is how long one run of getent may take. A directory server can hang, and unlike a call into libc,
+// getent can then be killed.
 const NameServiceTimeout = 10 * time.Second
 
-// ErrNoAccount means that the name service knows no account of a name. It also says so when its directory is down.
+// ErrNoAccount means that the name service has no account of that name. The name service gives the same answer when its
+// directory server is down.
 var ErrNoAccount = errors.New("no such account on this host")
 
 // Getent is the path of getent(1), which asks the name service as sshd and sudo do.
@@ -40,7 +41,7 @@ func (g Getent) Account(ctx context.Context, name statement.Account) (Account, e
 	return Account{}, ErrNoAccount
 }
 
-// Accounts returns the accounts of those names that have one.
+// Accounts looks up several names, and skips those that have no account.
 func (g Getent) Accounts(ctx context.Context, names []statement.Account) (all Passwd, err error) {
 	for some := range slices.Chunk(names, 500) {
 		keys := make([]string, len(some))
@@ -68,16 +69,17 @@ func (g Getent) passwd(ctx context.Context, keys []string) (Passwd, error) {
 	default:
 		return nil, fmt.Errorf("cannot query the name service: %w", errors.Unwrap(err))
 	}
+
 	var found Passwd
-	for line := range strings.Lines(string(out)) { // by line: two sources may have one name with different uids
+	for line := range strings.Lines(string(out)) { // parse each line alone, since two sources may give a name different uids
 		found = append(found, ParsePasswd(line)...)
 	}
 	return found, nil
 }
 
-// IsLocalSystemAccount reports whether PasswdFile has the name, as an account of the system.
+// IsLocalSystemAccount reports whether name is a system account in PasswdFile.
 func IsLocalSystemAccount(name string) bool {
-	accounts, _ := ReadPasswd(PasswdFile) // then it has none
+	accounts, _ := ReadPasswd(PasswdFile) // an unreadable file is treated as empty
 	account, found := accounts.Find(name)
 	return found && account.IsSystem()
 }

@@ -19,6 +19,7 @@ type KernelFiles struct {
 func (k *KernelFiles) Read(path string) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	file := k.open[path]
 	if file == nil {
 		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0) // os.Open would add it to Go's poller
@@ -31,8 +32,9 @@ func (k *KernelFiles) Read(path string) string {
 		file = os.NewFile(uintptr(fd), path)
 		k.open[path] = file
 	}
+
 	n, err := unix.Pread(int(file.Fd()), k.buffer[:], 0)
-	if err != nil { // its cgroup was removed, and may be created again
+	if err != nil { // the file's cgroup was removed, so reopen the path next time
 		file.Close()
 		delete(k.open, path)
 		return ""

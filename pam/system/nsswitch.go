@@ -15,7 +15,7 @@ type SwitchLine struct {
 // Source is a source of names, such as files or sss.
 type Source struct {
 	Name    string
-	Actions string // what follows it in brackets, with a space in front; may be empty
+	Actions string // the bracketed actions after the name, with a leading space; may be empty
 }
 
 var switchWord = regexp.MustCompile(`\[[^]]*\]?|[^\s[]+`)
@@ -28,6 +28,7 @@ func ParseSwitch(text string) (lines []SwitchLine) {
 		if !found {
 			continue
 		}
+
 		l := SwitchLine{Database: strings.TrimSpace(database)}
 		for _, word := range switchWord.FindAllString(strings.TrimSpace(sources), -1) {
 			if word[0] != '[' {
@@ -53,7 +54,7 @@ func (l SwitchLine) WithLast(name string) SwitchLine {
 	return SwitchLine{l.Database, append(others, Source{Name: name})}
 }
 
-// WithSystemd returns the line as grants of Unix groups need it: with systemd after files.
+// WithSystemd returns the line with systemd listed after files, which grants of Unix groups require.
 func (l SwitchLine) WithSystemd() SwitchLine {
 	if l.Index("files") < 0 {
 		l = l.WithLast("files")

@@ -36,7 +36,7 @@ func ReadPasswd(path string) (Passwd, error) {
 	return ParsePasswd(string(text)), err
 }
 
-// ParsePasswd reads the text of a passwd file. Like libc, it skips malformed lines and the second line of a name.
+// ParsePasswd parses the text of a passwd file. Like libc, it skips malformed lines and duplicate names.
 func ParsePasswd(text string) Passwd {
 	var accounts Passwd
 	seen := map[string]bool{}

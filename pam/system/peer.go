@@ -16,8 +16,8 @@ type Process struct {
 	Start uint64 `json:"start"` // clock ticks after boot, /proc/PID/stat field 22; 0 when it was not seen in time
 }
 
-// Peer is the process at the other end of a socket, as the kernel describes it. Decisions use this, and never what a
-// question says about its sender.
+// Peer is the process at the other end of a socket, as the kernel describes it. Access decisions use this, and never
+// the sender's own claims.
 type Peer struct {
 	PID          int
 	EffectiveUID uint32 // SO_PEERCRED: 0 for every setuid program
@@ -34,6 +34,7 @@ func SocketPeer(fd int) (*Peer, error) {
 	if cred.Pid <= 0 {
 		return nil, errors.New("the caller is in a different pid namespace, so its pid is unknown")
 	}
+
 	pidfd, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PEERPIDFD)
 	if err != nil { // Linux before 6.5
 		pidfd, err = unix.PidfdOpen(int(cred.Pid), 0)
@@ -41,6 +42,7 @@ func SocketPeer(fd int) (*Peer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &Peer{PID: int(cred.Pid), EffectiveUID: cred.Uid, Pidfd: pidfd}
 	if err := p.ReadRealUID(); err != nil {
 		p.Close()
@@ -87,7 +89,7 @@ func (p *Peer) CheckAlive() error {
 // Close closes the pidfd.
 func (p *Peer) Close() { unix.Close(p.Pidfd) }
 
-// BufferSize is how much ReadFile reads: /proc/PID/stat, and the part of /proc/PID/status that is needed, fit.
+// BufferSize is how many bytes ReadFile reads. It is enough for /proc/PID/stat and the needed part of /proc/PID/status.
 const BufferSize = 4096
 
 // ReadFile reads the first BufferSize bytes of a file in /proc/PID with one system call.

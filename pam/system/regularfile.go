@@ -36,6 +36,7 @@ func OpenRegular(path string) (*os.File, fs.FileInfo, error) {
 		return nil, nil, err
 	}
 	defer held.Close()
+
 	info, err := held.Stat()
 	switch {
 	case err != nil:
@@ -45,6 +46,7 @@ func OpenRegular(path string) (*os.File, fs.FileInfo, error) {
 	case isSpecial(info):
 		return nil, nil, &fs.PathError{Op: "open", Path: path, Err: ErrNotRegular}
 	}
+
 	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", held.Fd()))
 	return f, info, err
 }

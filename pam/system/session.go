@@ -8,29 +8,31 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Session is one login or sudo run: the processes in the cgroup s-<N> below Stem's unit. It ends with the first of
-// Grants to end, and is in Stem's unit because that grant ends first.
+// Session is one login or sudo run: the processes in the cgroup s-<N> below Stem's unit. It ends as soon as any of
+// Grants ends. Stem is the grant that ends first.
 type Session struct {
 	N      uint64        `json:"n"`
 	Stem   broker.Stem   `json:"stem"`
 	Grants []broker.Stem `json:"grants"`
-	// the sshd or sudo that asked; Start is 0 when the end of its connection shows that it has exited
+	// Process is the sshd or sudo that requested the session. Its Start is 0 if its exit is detected by its connection
+	// closing.
 	Process Process           `json:"process"`
 	Service string            `json:"service"`
 	Account statement.Account `json:"account,omitzero"` // logged in as, or run as; "" while the session is pending
 	Opened  statement.Time    `json:"opened"`
-	Caller  statement.Account `json:"caller,omitzero"` // of sudo: the account that ran it
-	// of sudo: wall time in nanoseconds at which it asked for the session
+	Caller  statement.Account `json:"caller,omitzero"` // sudo only: the account that ran sudo
+	// Asked is the wall time in nanoseconds at which sudo requested the session.
 	Asked int64 `json:"asked,omitzero"`
-	// of sudo: its command line from /proc, which the caller chose and which is unverified
+	// Cmdline is sudo's command line from /proc. The caller chose it, and it is unverified.
 	Cmdline string `json:"-"`
 
 	Record     policy.Record `json:"record,omitzero"`     // whether it should have a recording
-	Unrecorded string        `json:"unrecorded,omitzero"` // with Record: why no recorder runs in it; "": one should
+	Unrecorded string        `json:"unrecorded,omitzero"` // why no recorder runs despite Record; "" if one should
 
-	// the connection that started it is open and may report more; the session is not removed before it closes
+	// Connected means that the connection that started the session is still open and may report more. The session is
+	// not removed until it closes.
 	Connected bool `json:"-"`
-	Closed    bool `json:"-"` // by PAM; its background processes may still live
+	Closed    bool `json:"-"` // PAM has closed the session, but background processes may still run
 }
 
 // AllowedBy returns the grant that allowed the login or the sudo run. The session is reported and recorded under it. Its
@@ -49,5 +51,5 @@ func (s Session) Name() string { return "s-" + strconv.FormatUint(s.N, 10) }
 // refuse, or exit, so a pending session is not reported.
 func (s Session) IsPending() bool { return s.Account == "" }
 
-// CgroupPath is the path of its cgroup from the unit on.
+// CgroupPath returns the path of the session's cgroup, starting with the unit's name.
 func (s Session) CgroupPath() string { return s.Stem.Unit() + "/" + s.Name() }

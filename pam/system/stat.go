@@ -11,12 +11,12 @@ import (
 // Stat is the part of /proc/PID/stat that the agent uses.
 type Stat struct {
 	Process
-	Name     string // which the process chooses itself
+	Name     string // chosen by the process itself
 	Parent   int
-	Session  int    // of setsid: the pid of its leader
-	Terminal uint32 // its device number; 0: it has none
+	Session  int    // the pid of the session leader; see setsid(2)
+	Terminal uint32 // device number of the controlling terminal; 0 if none
 
-	IsStopped bool // by a signal
+	IsStopped bool // stopped by a signal
 }
 
 // Tick is the kernel's unit of start times: USER_HZ is 100 on every Linux that Go runs on.
@@ -35,23 +35,26 @@ func ReadStat(pid int) (Stat, error) {
 	return ParseStat(pid, data)
 }
 
-// ParseStat counts fields from the last ')' on: a process chooses its own name, which may contain anything.
+// ParseStat parses /proc/PID/stat. It counts fields from the last ')', because a process chooses its own name, which
+// may contain anything.
 func ParseStat(pid int, data []byte) (Stat, error) {
 	open := bytes.IndexByte(data, '(')
 	end := bytes.LastIndexByte(data, ')')
 	fields := strings.Fields(string(data[end+1:]))
-	const state = 3 // the first field behind the name, as proc(5) counts them
+	const state = 3 // proc(5)'s number for the first field after the name
 	if open < 0 || end < open || len(fields) <= 22-state {
 		return Stat{}, fmt.Errorf("/proc/%d/stat is truncated", pid)
 	}
+
 	s := Stat{Process: Process{PID: pid}, Name: string(data[open+1 : end]), IsStopped: fields[0] == "T"}
 	var errs [4]error
 	s.Parent, errs[0] = strconv.Atoi(fields[4-state])
 	s.Session, errs[1] = strconv.Atoi(fields[6-state])
-	device, err := strconv.ParseInt(fields[7-state], 10, 64) // a signed number
+	device, err := strconv.ParseInt(fields[7-state], 10, 64) // the kernel prints it as a signed number
 	s.Terminal = uint32(device)
 	errs[2] = err
 	s.Start, errs[3] = strconv.ParseUint(fields[22-state], 10, 64)
+
 	for _, err := range errs {
 		if err != nil {
 			return Stat{}, fmt.Errorf("/proc/%d/stat: %w", pid, err)

@@ -17,7 +17,7 @@ const AgentTimeout = 2 * time.Second
 type Runner struct {
 	Stdin   []byte
 	Env     []string      // further variables, as NAME=VALUE
-	Timeout time.Duration // then SIGTERM, and SIGKILL a second later; 0: only the context ends the tool
+	Timeout time.Duration // time until SIGTERM, with SIGKILL a second later; 0 for no limit but the context
 	Stderr  bool          // the output includes standard error
 	Attr    *syscall.SysProcAttr
 }
@@ -29,12 +29,14 @@ func (r Runner) Run(ctx context.Context, tool string, args ...string) ([]byte, e
 		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
 		defer cancel()
 	}
+
 	cmd := exec.CommandContext(ctx, tool, args...)
 	if r.Timeout > 0 {
 		// SIGTERM lets seek.sh thaw the processes that it froze.
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-		cmd.WaitDelay = time.Second // also for a child of the tool that still holds our pipe
+		cmd.WaitDelay = time.Second // also limits the wait for a child that keeps the output pipe open
 	}
+
 	var out, errs bytes.Buffer
 	cmd.Env = append([]string{"LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, r.Env...)
 	cmd.Stdin = bytes.NewReader(r.Stdin)
@@ -44,6 +46,7 @@ func (r Runner) Run(ctx context.Context, tool string, args ...string) ([]byte, e
 	if r.Stderr {
 		cmd.Stderr = &out
 	}
+
 	if err := cmd.Run(); err != nil {
 		printed := bytes.TrimSpace(append(errs.Bytes(), out.Bytes()...))
 		return out.Bytes(), fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err, printed)

@@ -14,7 +14,7 @@ var unitPrefix = []byte("/" + broker.Stem("").Principal())
 func GrantOfProcess(pid int) (broker.Stem, string, error) {
 	var buffer [BufferSize]byte
 	text, err := ReadFile(pid, "cgroup", &buffer)
-	if err != nil || !bytes.Contains(text, unitPrefix) { // as for most who ask
+	if err != nil || !bytes.Contains(text, unitPrefix) { // fast path: most callers are in no grant's unit
 		return "", "", err
 	}
 	for line := range strings.Lines(string(text)) {

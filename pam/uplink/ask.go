@@ -15,21 +15,21 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// askTimeout is how long root may take to answer. Prometheus waits 10 s by default.
+// askTimeout is how long the agent may take to answer. Prometheus waits 10 s by default.
 const askTimeout = 5 * time.Second
 
 var errAgentGone = errors.New("pim-hostd closed the connection")
 
-// asker puts questions to root over one connection.
+// asker sends queries to the agent over one connection.
 type asker struct {
 	conn net.Conn
-	// asked holds the one question that is open, as the channel for its reply. It stays there when its asker gives up,
-	// so that a late reply is never taken for that of a later question.
+	// asked holds the reply channel of the one outstanding query. The channel stays there even if its caller gives up,
+	// so that a late reply is never mistaken for the reply to a later query.
 	asked chan chan []byte
-	gone  chan struct{} // closed when root has hung up
+	gone  chan struct{} // closed when the agent has disconnected
 }
 
-// newAsker reads root's replies until the connection ends, and then calls hungUp.
+// newAsker returns an asker that reads the agent's replies until the connection ends, and then calls hungUp.
 func newAsker(conn net.Conn, hungUp func()) *asker {
 	a := &asker{conn: conn, asked: make(chan chan []byte, 1), gone: make(chan struct{})}
 	go func() {
@@ -49,6 +49,7 @@ func newAsker(conn net.Conn, hungUp func()) *asker {
 func (a *asker) ask(ctx context.Context, question []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+
 	reply := make(chan []byte, 1)
 	for asked := a.asked; ; {
 		select {
@@ -77,23 +78,24 @@ func (a *asker) scrape(ctx context.Context) (link.Metrics, error) {
 	return metrics, err
 }
 
-// identity is the host's key as TLS needs it. Its private half is root's.
+// identity is a signer for TLS that uses the host's identity key. The private key stays in the agent.
 type identity struct {
 	public crypto.PublicKey
 	root   *asker
 }
 
-// Public returns the public half.
+// Public returns the public key.
 func (i identity) Public() crypto.PublicKey { return i.public }
 
-// Sign refuses: root signs no digest, since it cannot see of what. TLS prefers SignMessage.
+// Sign always fails, because the agent cannot tell what a digest stands for and so signs none. crypto/tls uses
+// SignMessage instead.
 func (identity) Sign(io.Reader, []byte, crypto.SignerOpts) ([]byte, error) {
 	return nil, errNoHandshake
 }
 
 var errNoHandshake = errors.New("pim-hostd signs only TLS 1.3 handshakes")
 
-// SignMessage has root sign a handshake.
+// SignMessage has the agent sign a TLS handshake.
 func (i identity) SignMessage(_ io.Reader, message []byte, _ crypto.SignerOpts) ([]byte, error) {
 	hash, isHandshake := bytes.CutPrefix(message, []byte(link.HandshakePrefix))
 	if !isHandshake {

@@ -32,12 +32,14 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// maxFromRoot is the largest message of root in bytes. A call may hold a policy that brokers lack.
+// maxFromRoot is the size limit in bytes for a message from the agent. A call may contain a policy revision that the
+// brokers lack.
 const maxFromRoot = 16 << 20
 
-// Server answers root's calls. Only root can open its socket, so it limits neither connections nor calls.
+// Server answers the calls of the agent, which this code calls root. Only root can open its socket, so it limits
+// neither connections nor calls.
 type Server struct {
-	// ServeMetrics serves an endpoint until ctx ends. scrape asks root for its values.
+	// ServeMetrics serves an endpoint until ctx ends. scrape gets the values from the agent.
 	ServeMetrics func(ctx context.Context, at link.Endpoint, scrape func(context.Context) (link.Metrics, error)) error
 
 	lastAddresses api.LastAddresses
@@ -46,7 +48,7 @@ type Server struct {
 	sessions map[string]*session
 }
 
-// session is the connections to brokers that root's calls share.
+// session holds the broker connections that the agent's calls share.
 type session struct {
 	brokers *api.Client
 	ended   <-chan struct{}
@@ -59,6 +61,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { listener.Close() })
+
 	for {
 		conn, err := listener.Accept()
 		if err != nil && ctx.Err() != nil {
@@ -71,16 +74,17 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { conn.Close() })()
 			if err := s.answer(ctx, conn); err != nil && ctx.Err() == nil {
-				_ = send(conn, link.KindFailed, failureOf(err)) // root may have hung up
+				_ = send(conn, link.KindFailed, failureOf(err)) // the agent may have disconnected
 			}
 		})
 	}
 }
 
-// answer serves one connection. Whatever it does for root ends when root hangs up.
+// answer serves one connection. The call is cancelled when the agent disconnects.
 func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	kind, body, err := link.Read(conn, maxFromRoot)
 	if err != nil {
 		return err
@@ -89,6 +93,7 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 	if kind != link.KindCall || statement.DecodeStrict(body, &call) != nil || call.Version != link.Version {
 		return errors.New("pim-uplink and pim-hostd have different versions; run: systemctl restart pim-hostd")
 	}
+
 	switch call.Op {
 	case link.OpOpen:
 		return s.open(ctx, conn, newAsker(conn, cancel), call)
@@ -98,12 +103,14 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 		proofs, err := api.UnverifiedPoliciesAt(ctx, call.Route.Address, call.Proxy, *cmp.Or(call.After, new(uint64)))
 		return done(conn, proofs, err)
 	}
+
 	s.mu.Lock()
 	session := s.sessions[call.Session]
 	s.mu.Unlock()
 	if session == nil {
 		return errors.New("pim-uplink was restarted during the call")
 	}
+
 	go func() {
 		select {
 		case <-session.ended:
@@ -111,9 +118,11 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 		case <-ctx.Done():
 		}
 	}()
+
 	if call.Op == link.OpKeyPipe {
 		return carryKeyPipe(ctx, conn, session.brokers, call.Issuer)
 	}
+
 	states := new(hoststate.Feed)
 	go func() {
 		defer cancel()
@@ -130,11 +139,13 @@ func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link
 		config.Identity = identity{key.CryptoPublicKey(), root}
 	}
 	config.LastAddresses = &s.lastAddresses
+
 	brokers, err := api.NewClient(config)
 	if err != nil {
 		return err
 	}
 	defer brokers.Close()
+
 	name := rand.Text()
 	s.mu.Lock()
 	if s.sessions == nil {
@@ -142,21 +153,24 @@ func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link
 	}
 	s.sessions[name] = &session{brokers, ctx.Done()}
 	s.mu.Unlock()
+
 	if err = send(conn, link.KindDone, name); err == nil {
 		<-ctx.Done()
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.sessions, name)
 	return err
 }
 
-// relay makes one call to brokers, and sends root the result.
+// relay makes one call to the brokers, and sends the result to the agent.
 func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.Call, states *hoststate.Feed) error {
 	var revision uint64
 	if call.After != nil {
 		revision = *call.After
 	}
+
 	switch call.Op {
 	case link.OpSubmit:
 		answer, err := brokers.Submit(ctx, call.Statement)
@@ -172,7 +186,7 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 		return done(root, shown.Policies, err)
 	case link.OpUnverifiedPolicies:
 		brokers.UnverifiedPolicies(ctx, revision, func(shown api.Policies) {
-			_ = send(root, link.KindItem, shown.Policies) // then done fails too
+			_ = send(root, link.KindItem, shown.Policies) // if this fails, the call of done below fails too
 		})
 		return done(root, struct{}{}, nil)
 	case link.OpMail:
@@ -200,7 +214,7 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 		for err = done(root, struct{}{}, nil); err == nil; {
 			var line []byte
 			if line, err = stream.NextLine(); err == nil {
-				// Root skips a frame of this size, and goes on behind it.
+				// Truncate an oversized frame. The agent skips it and continues with the next.
 				err = link.Write(root, link.KindItem, line[:min(len(line), watch.MaxFrame)])
 			}
 		}
@@ -210,8 +224,8 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 	}
 }
 
-// carryKeyPipe copies bytes between root's connection and a broker's pipe to a provider, until either ends. They are
-// the TLS of pim-keyfetch.
+// carryKeyPipe copies bytes between the agent's connection and a broker's tunnel to an identity provider, until either
+// closes. The bytes are pim-keyfetch's TLS connection.
 func carryKeyPipe(ctx context.Context, conn net.Conn, brokers *api.Client, issuer statement.IssuerName) error {
 	pipe, err := brokers.KeyPipe(ctx, issuer)
 	if err != nil {
@@ -219,19 +233,20 @@ func carryKeyPipe(ctx context.Context, conn net.Conn, brokers *api.Client, issue
 	}
 	defer pipe.Close()
 	defer context.AfterFunc(ctx, func() { pipe.Close() })()
+
 	if err := done(conn, struct{}{}, nil); err != nil {
 		return err
 	}
 	go func() { // it ends when Serve closes conn
 		defer pipe.Close()
-		_, _ = io.Copy(pipe, conn) // TLS notices a pipe that was cut
+		_, _ = io.Copy(pipe, conn) // TLS detects a truncated connection
 	}()
 	_, _ = io.Copy(conn, pipe)
 	return nil
 }
 
-// readStates publishes the states that root sends, until root hangs up. Nothing is published in root's name, so brokers
-// hear nothing of an agent that hangs.
+// readStates publishes the states that the agent sends, until it disconnects. The uplink never publishes one by itself,
+// so a hung agent looks silent to the brokers.
 func readStates(root io.Reader, states *hoststate.Feed) {
 	var state hoststate.State
 	for lines := bufio.NewReader(root); ; {
@@ -265,7 +280,8 @@ func send[Body any](root io.Writer, kind link.Kind, body Body) error {
 	return link.Write(root, kind, encoded)
 }
 
-// failureOf is an error as root gets it. One that is no broker's answer is unavailable, so that root tries again.
+// failureOf converts an error for the agent. Any error that is not a broker's answer becomes Unavailable, so that the
+// agent retries.
 func failureOf(err error) link.Failure {
 	short := func(s string) string { return text.Shorten(text.Printable(s), link.MaxText) }
 	f := link.Failure{Kind: broker.Unavailable, Message: short(err.Error()), WrongBroker: api.IsWrongBroker(err),

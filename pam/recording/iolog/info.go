@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// Info is what log.json says of a run.
+// Info describes one sudo run, as read from its log.json.
 type Info struct {
 	Command string   `json:"command"` // the program's path
 	Argv    []string `json:"runargv"`
@@ -30,7 +30,7 @@ func ReadInfo(dir string) (info Info, err error) {
 	if err != nil {
 		return Info{}, err
 	}
-	// sudo copies bytes that are no UTF-8, and older versions copy control characters too.
+	// sudo writes invalid UTF-8 unescaped, and older versions do the same with control characters.
 	data = controls.ReplaceAllFunc(data, func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, c[0]) })
 	if err := json.Unmarshal(data, &info, jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true)); err != nil {
 		return Info{}, fmt.Errorf("%s: %w", path, err)
@@ -45,7 +45,7 @@ func (i Info) Words() []string {
 	return append([]string{i.Command}, i.Argv[min(1, len(i.Argv)):]...)
 }
 
-// Begin returns the first event's detail.
+// Begin returns the content of the recording's first event.
 func (i Info) Begin() recording.Begin {
 	b := recording.Begin{Command: Quote(i.Words())}
 	if !strings.HasPrefix(i.TTY, "/") {

@@ -24,21 +24,21 @@ type Reader struct {
 	files   map[string]*os.File
 	timing  *bufio.Reader
 	partial []byte // the start of a line that sudo has not finished
-	entry   Entry  // with the bytes that Next has yet to return
+	entry   Entry  // the current timing line; its Bytes counts what Next has yet to return
 	at      time.Duration
 }
 
 // NewReader returns a reader of the log in dir, from its start.
 func NewReader(dir string) *Reader { return &Reader{dir: dir, files: map[string]*os.File{}} }
 
-// Begin says what the log is of.
+// Begin returns the command and the terminal that the log was made for.
 func (r *Reader) Begin() (recording.Begin, error) {
 	info, err := ReadInfo(r.dir)
 	return info.Begin(), err
 }
 
-// Complete reports whether sudo has closed the log. Ask before the Next whose io.EOF you take for the end. A sudo that
-// was killed never closes its log.
+// Complete reports whether sudo has closed the log. An io.EOF from Next is final only if Complete returned true before
+// that call. A sudo that was killed never closes its log.
 func (r *Reader) Complete() bool {
 	info, err := os.Stat(filepath.Join(r.dir, "timing"))
 	return err == nil && info.Mode()&0o222 == 0
@@ -60,13 +60,15 @@ func (r *Reader) Next() (recording.Event, error) {
 			return recording.Event{Kind: recording.KindResize, At: r.at.Truncate(time.Millisecond), Data: []byte(r.entry.Size)}, nil
 		}
 	}
+
 	f, err := r.open(r.entry.File)
 	if err != nil {
 		return recording.Event{}, err
 	}
 	data := make([]byte, min(r.entry.Bytes, recording.MaxData))
 	if _, err := io.ReadFull(f, data); err != nil {
-		// sudo writes the bytes before their line, so this is no io.EOF.
+		// sudo writes the bytes before their timing line, so missing bytes mean damage and must not be returned as
+		// io.EOF.
 		return recording.Event{}, fmt.Errorf("%s is shorter than the timing file says: %v", f.Name(), err)
 	}
 	r.entry.Bytes -= len(data)
@@ -86,13 +88,14 @@ func (r *Reader) readLine() (string, error) {
 	if r.timing == nil {
 		f, err := r.open("timing")
 		if errors.Is(err, os.ErrNotExist) {
-			return "", io.EOF // sudo makes the directory first
+			return "", io.EOF // sudo creates the directory before the files
 		}
 		if err != nil {
 			return "", err
 		}
 		r.timing = bufio.NewReader(f)
 	}
+
 	more, err := r.timing.ReadSlice('\n')
 	r.partial = append(r.partial, more...)
 	if len(r.partial) > maxLine {

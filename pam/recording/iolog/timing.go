@@ -9,17 +9,18 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// Entry is a line of timing. One for keystrokes, or for what a recording has no event for, has only its Delay.
+// Entry is a line of the timing file. For keystrokes and anything else that is not recorded, only Delay is set.
 type Entry struct {
-	Delay time.Duration // since the line before
+	Delay time.Duration // time since the previous line
 	Size  string        // the terminal's new size, such as 80x24
 
-	File  string // the stream that went on
+	File  string // the file of the stream that produced the bytes
 	Kind  recording.Kind
 	Bytes int
 }
 
-// streams are by the number that a line begins with. 3 is keystrokes, 5 a resize and 7 a suspension.
+// streams maps the number that starts a timing line to its stream. Of the other numbers, 3 is keystrokes, 5 a resize
+// and 7 a suspension.
 var streams = map[string]Entry{
 	"0": {File: "stdin", Kind: recording.KindInput},
 	"1": {File: "stdout", Kind: recording.KindOutput},
@@ -27,7 +28,7 @@ var streams = map[string]Entry{
 	"4": {File: "ttyout", Kind: recording.KindOutput},
 }
 
-// ParseEntry reads a line of timing.
+// ParseEntry parses a line of the timing file.
 func ParseEntry(line string) (Entry, error) {
 	bad := func() (Entry, error) {
 		return Entry{}, fmt.Errorf("%.40q is not a valid line of sudo's timing file", line)
@@ -36,6 +37,7 @@ func ParseEntry(line string) (Entry, error) {
 	if len(fields) < 3 {
 		return bad()
 	}
+
 	e := streams[fields[0]]
 	var err error
 	if e.Delay, err = time.ParseDuration(fields[1] + "s"); err != nil {

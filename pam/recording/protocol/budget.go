@@ -12,19 +12,19 @@ const (
 	budgetRate  = Rate / 2
 )
 
-// eventHead is what an event costs beside its data.
+// eventHead is the size in bytes of an encoded event's header.
 const eventHead = 9
 
-// budget is a token bucket of bytes. It holds back the newest events that did not fit, as many as one second pays for.
-// So the end of a flood is recorded, and what follows it.
+// budget is a token bucket that limits bytes per second. It holds back the newest events that exceed the limit, up to
+// one second's worth, so that the end of a flood of output and whatever follows it are still recorded.
 type budget struct {
 	spent   float64
 	spentAt time.Duration
 
 	held     []recording.Event
 	heldCost int
-	dropped  recording.Gap   // what was pushed out of held
-	resize   recording.Event // the last of those that was a resize
+	dropped  recording.Gap   // accounts for the events dropped from held
+	resize   recording.Event // the last resize event dropped from held
 }
 
 func cost(e recording.Event) int { return eventHead + len(e.Data) }
@@ -40,7 +40,8 @@ func (b *budget) take(now time.Duration, bytes int) bool {
 	return true
 }
 
-// hold keeps an event back, and drops the oldest for that reason if they are too many.
+// hold keeps an event for later. If too much is held, it drops the oldest events and notes why as the reason for the
+// gap.
 func (b *budget) hold(e recording.Event, why string) {
 	b.held = append(b.held, e)
 	b.heldCost = b.heldCost + cost(e)
@@ -56,7 +57,7 @@ func (b *budget) hold(e recording.Event, why string) {
 	}
 }
 
-// release returns what was held back, after a gap for what was dropped.
+// release returns the held events, preceded by a gap event if any data was dropped.
 func (b *budget) release() (events []recording.Event) {
 	if b.dropped.Bytes > 0 {
 		events = append(events, recording.NewEvent(b.held[0].At, b.dropped))

@@ -15,14 +15,14 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// linkState is how a Sender stands with the agent.
+// linkState is the state of a Sender's connection to the agent.
 type linkState int
 
 const (
 	linkNew      linkState = iota // the first connection has no answer yet
 	linkAccepted                  // the agent takes events
 	linkBroken                    // the last connection failed or ended
-	linkStopped                   // the agent said that it does not take the recording
+	linkStopped                   // the agent refused or stopped the recording
 )
 
 // keepConnected connects to the agent again and again, until the recording is closed or has failed.
@@ -31,6 +31,7 @@ func (s *Sender) keepConnected() {
 		state := linkBroken
 		pause := 200 * time.Millisecond
 		stop := s.converse()
+
 		s.mu.Lock()
 		if stop != nil {
 			state = linkStopped
@@ -59,7 +60,8 @@ func (s *Sender) converse() (stop error) {
 		return nil
 	}
 	defer conn.Close()
-	_, _ = conn.Write(s.hello()) // an agent that has closed the connection may have left its reason there
+	_, _ = conn.Write(s.hello()) // even if this fails, the agent's reason for closing may be readable
+
 	for isWriting := s.writeAhead(conn); ; {
 		switch e, err := recording.ReadEvent(conn); {
 		case err != nil:
@@ -76,9 +78,9 @@ func (s *Sender) converse() (stop error) {
 	}
 }
 
-// writeAhead begins to send events on the first connection, and reports whether this is the first. No agent has any of
-// them yet, so they need not wait for its answer. A busy agent then finds them in the socket, even after a short command
-// and its recorder have exited.
+// writeAhead starts sending events if conn is the first connection, and reports whether it is. The agent cannot have
+// any events yet, so there is no need to wait for its answer. A busy agent then finds the events in the socket, even
+// after a short command and its recorder have exited.
 func (s *Sender) writeAhead(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +92,8 @@ func (s *Sender) writeAhead(conn net.Conn) bool {
 	return true
 }
 
-// dial waits its turn if the socket's backlog is full, which any account can cause. net.Dial would fail then.
+// dial connects to the agent's socket. Unlike net.Dial, it blocks instead of failing if the backlog is full, which any
+// account can cause.
 func dial(path string) (net.Conn, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -98,6 +101,7 @@ func dial(path string) (net.Conn, error) {
 	}
 	socket := os.NewFile(uintptr(fd), path)
 	defer socket.Close()
+
 	for err = unix.EINTR; err == unix.EINTR; {
 		err = unix.Connect(fd, &unix.SockaddrUnix{Name: path})
 	}
@@ -111,7 +115,7 @@ func (s *Sender) hello() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	data, _ := json.Marshal(Hello{version, s.id, s.options.Sudo, time.Since(s.began).Milliseconds(), s.options.Begin,
-		s.acked}, jsontext.AllowInvalidUTF8(true)) // texts and numbers cannot fail then
+		s.acked}, jsontext.AllowInvalidUTF8(true)) // with this option, encoding strings and numbers cannot fail
 	return recording.Event{Kind: kindHello, Data: data}.Append(nil)
 }
 
@@ -125,6 +129,7 @@ func (s *Sender) acknowledge(conn net.Conn, have uint64) {
 	clear(s.queue[:done])
 	s.queue = s.queue[done:]
 	s.acked = s.acked + done
+
 	s.link = linkAccepted
 	s.conn = conn
 	s.sent = max(s.sent, s.acked)
@@ -142,6 +147,7 @@ func (s *Sender) write(conn net.Conn) {
 			s.changed.Wait()
 			continue
 		}
+
 		batch := net.Buffers(slices.Clone(s.queue[s.sent-s.acked:]))
 		upTo := s.total()
 		s.mu.Unlock()

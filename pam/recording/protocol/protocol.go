@@ -16,25 +16,25 @@ const (
 	Rate  = 128 << 10
 )
 
-// The messages that are no events of the recording, each with what its Data is.
+// Control messages, which are not part of the recording. Each comment describes the message's Data.
 const (
 	kindHello recording.Kind = 'H' // a Hello, as JSON
-	kindHave  recording.Kind = 'A' // how many events the agent has, as eight bytes, big-endian; the first one accepts
+	kindHave  recording.Kind = 'A' // the agent's event count, a big-endian uint64; the first also accepts the recording
 	kindStop  recording.Kind = 'S' // why the agent does not take the recording, as text
 
 	// A login's launcher sends this instead of a Hello, and waits until the connection is closed
 	// (pam/recording/recorder/launch.c).
-	kindUnrecorded recording.Kind = 'U' // none
+	kindUnrecorded recording.Kind = 'U' // no data
 )
 
 const version = 1
 
-// Hello is a recorder's first message on each connection. All of it may be hostile.
+// Hello is a recorder's first message on each connection. Every field is untrusted.
 type Hello struct {
 	V     int                   `json:"v"`
 	ID    statement.RecordingID `json:"id"`    // random, and the same on each connection of one recorder
 	Sudo  bool                  `json:"sudo"`  // false: a login
-	Age   int64                 `json:"age"`   // milliseconds since the recording began, which is where events count from
+	Age   int64                 `json:"age"`   // milliseconds since the recording began, the origin of event times
 	Begin recording.Begin       `json:"begin"` // it is not sent as an event, and not counted as one
-	Acked uint64                `json:"acked"` // how many events were acknowledged: the recorder has these no more
+	Acked uint64                `json:"acked"` // number of events acknowledged, which the recorder has discarded
 }

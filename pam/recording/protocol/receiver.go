@@ -37,6 +37,7 @@ func Receive(conn io.ReadWriter) (*Receiver, error) {
 	if e.Kind != kindHello {
 		return nil, errors.New("the recorder's first message is not a hello message")
 	}
+
 	if err := json.Unmarshal(e.Data, &r.Hello); err != nil {
 		return nil, fmt.Errorf("invalid hello message from a recorder: %w", err)
 	}
@@ -52,13 +53,13 @@ func Receive(conn io.ReadWriter) (*Receiver, error) {
 	return r, nil
 }
 
-// Accept takes the recording. have is how many of its events the agent has safely; an agent that does not know the
-// recording passes Hello.Acked. Next then returns the event after those. If have is below Hello.Acked, the events between
-// are lost, and Next returns the one after Hello.Acked.
+// Accept accepts the recording. have is the number of its events that the agent has stored; for an unknown recording,
+// pass Hello.Acked. Next then continues after those events. If have is below Hello.Acked, the events in between are
+// lost, and Next continues after Hello.Acked.
 func (r *Receiver) Accept(have uint64) error { return r.Ack(have) }
 
-// Next returns the next event, which is no Begin. An End is the last. It returns io.EOF if the connection ends between
-// events: without an End, the recorder was killed or will connect again.
+// Next returns the next event. It never returns a Begin, and no event follows an End. It returns io.EOF if the
+// connection closes between events; if there was no End, the recorder was killed or will reconnect.
 func (r *Receiver) Next() (recording.Event, error) {
 	e, err := recording.ReadEvent(r.in)
 	if err != nil {
@@ -72,15 +73,16 @@ func (r *Receiver) Next() (recording.Event, error) {
 	return recording.Event{}, fmt.Errorf("the recorder sent an event of unexpected kind %q", byte(e.Kind))
 }
 
-// Ack says that the agent has dealt with that many events, counted over all connections. A required recording ends if an
-// event waits 30 s for this, and its recorder exits only when its End is acknowledged. Any other recorder may be gone
-// already, so go on reading after an error.
+// Ack acknowledges the first have events, counted over all connections. A required recording fails if an event goes
+// unacknowledged for 30 s, and its recorder exits only once its End is acknowledged. Other recorders may have exited
+// already, so keep reading if Ack fails.
 func (r *Receiver) Ack(have uint64) error {
 	return r.send(kindHave, binary.BigEndian.AppendUint64(nil, have))
 }
 
-// Stop says why the agent does not take the recording, or no more of it. The recorder of a required recording shows
-// that, and does not start its command or ends it. Any other goes on, and connects again after some seconds.
+// Stop tells the recorder why the agent refuses the recording or the rest of it. If recording is required, the recorder
+// shows the reason and refuses or ends its command. Otherwise the command continues, and the recorder reconnects after
+// a few seconds.
 func (r *Receiver) Stop(why string) error { return r.send(kindStop, []byte(why)) }
 
 func (r *Receiver) send(kind recording.Kind, data []byte) error {

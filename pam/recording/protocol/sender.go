@@ -16,20 +16,20 @@ import (
 
 const (
 	maxChunk   = 16 << 10 // bytes in one event, far below what a budget holds back
-	maxCommand = 8 << 10  // bytes of a command in a Hello, where JSON can make six of each
-	queueExtra = 64       // what an event takes in memory beside its bytes
+	maxCommand = 8 << 10  // bytes of a command in a Hello; JSON escaping can make it six times longer
+	queueExtra = 64       // memory overhead of a queued event, in bytes
 
-	briefWait = time.Second // for the agent, at the start and at the end of a recording that is not required
+	briefWait = time.Second // how long an optional recording waits for the agent at its start and end
 )
 
-// Options say what is recorded, and for whom.
+// Options describe a recording and the socket to send it to.
 type Options struct {
 	Socket string
 	Sudo   bool
 	Begin  recording.Begin
 
-	// Required makes the recording fail if the agent stops it, or takes nothing of it for Patience. At the start, the
-	// agent has a sixth of that time.
+	// Required makes the recording fail if the agent stops it, or acknowledges nothing for the duration of Patience. At
+	// the start, the agent must answer within a sixth of that time.
 	Required bool
 	Patience time.Duration
 }
@@ -47,7 +47,7 @@ type Sender struct {
 	queue     [][]byte // the encoded events that are not acknowledged
 	queueSize int
 	acked     uint64 // how many events came before the queue
-	sent      uint64 // how many the agent has, or can read from this connection
+	sent      uint64 // events that the agent has or can read from this connection
 	newest    time.Duration
 	input     budget
 	output    budget
@@ -86,7 +86,8 @@ func Start(o Options) (*Sender, error) {
 	return s, nil
 }
 
-// Add records bytes, and never waits. What is beyond the budget, or beyond what the agent takes, becomes a gap.
+// Add records data without blocking. Data that exceeds the rate limit, or that the agent does not accept in time,
+// becomes a gap.
 func (s *Sender) Add(kind recording.Kind, data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +96,7 @@ func (s *Sender) Add(kind recording.Kind, data []byte) {
 	}
 }
 
-// AddAll is Add, but a required recording waits for its budget and for the agent, and so leaves nothing out.
+// AddAll is like Add, except that a required recording blocks on the rate limit and the agent instead of dropping data.
 func (s *Sender) AddAll(kind recording.Kind, data []byte) {
 	if !s.options.Required {
 		s.Add(kind, data)
@@ -143,6 +144,7 @@ func (s *Sender) Close(end recording.End) error {
 	s.enqueue(s.output.release()...)
 	s.enqueue(recording.NewEvent(time.Since(s.began), end))
 	s.ended = true
+
 	if s.options.Required {
 		for len(s.queue) > 0 && s.err == nil {
 			s.changed.Wait()
@@ -150,6 +152,7 @@ func (s *Sender) Close(end recording.End) error {
 	} else {
 		s.await(briefWait, func() bool { return len(s.queue) == 0 || s.link == linkStopped })
 	}
+
 	s.closed = true
 	if s.conn != nil {
 		s.conn.Close()
@@ -158,7 +161,7 @@ func (s *Sender) Close(end recording.End) error {
 	return s.err
 }
 
-// The methods below need mu.
+// The caller of each method below must hold mu.
 
 func (s *Sender) total() uint64 { return s.acked + uint64(len(s.queue)) }
 
@@ -184,6 +187,7 @@ func (s *Sender) add(e recording.Event) {
 		}
 		s.releaseLater(b)
 	}
+
 	why := "the output exceeded the recorder's rate limit"
 	if !s.fitsInQueue(budgetRate) {
 		why = "pim-hostd did not accept the recording in time"
@@ -192,7 +196,7 @@ func (s *Sender) add(e recording.Event) {
 	b.hold(e, why)
 }
 
-// releaseLater queues what b holds back, as soon as b can pay for it.
+// releaseLater queues the events that b holds back, as soon as the rate limit and the queue allow.
 func (s *Sender) releaseLater(b *budget) {
 	time.AfterFunc(time.Second/4, func() {
 		s.mu.Lock()

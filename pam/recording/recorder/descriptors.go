@@ -2,13 +2,13 @@ package recorder
 
 import "golang.org/x/sys/unix"
 
-// The package works on plain descriptors. Those that it inherits are shared with other processes, so it never changes
-// their flags, and expects EAGAIN from each.
+// The package works on raw file descriptors. Inherited descriptors are shared with other processes, so the package
+// never changes their flags and must handle EAGAIN on all of them.
 const (
 	stdin   = 0
 	stdout  = 1
 	discard = 2  // /dev/null; the session's standard error is stderr
-	none    = -1 // poll passes over it
+	none    = -1 // poll ignores a negative descriptor
 )
 
 func writeAll(fd int, data []byte) error {
@@ -28,7 +28,7 @@ func writeAll(fd int, data []byte) error {
 
 func isTransient(err error) bool { return err == unix.EINTR || err == unix.EAGAIN }
 
-// poll returns what happened to one descriptor within some milliseconds; -1 has no limit.
+// poll waits for events on one descriptor and returns those that occurred. A timeout of -1 waits for ever.
 func poll(fd int, events int16, milliseconds int) int16 {
 	fds := []unix.PollFd{{Fd: int32(fd), Events: events}}
 	for {
@@ -69,4 +69,4 @@ func newLatch() (latch, error) {
 	return latch(fd), err
 }
 
-func (l latch) set() { _ = writeAll(int(l), []byte{1, 0, 0, 0, 0, 0, 0, 1}) } // no zero in either byte order
+func (l latch) set() { _ = writeAll(int(l), []byte{1, 0, 0, 0, 0, 0, 0, 1}) } // nonzero in either byte order

@@ -18,16 +18,17 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// runTransfer gives a transfer the recorder's own standard input and output, so its bytes are not even copied. No
-// shell ever has them: its startup files could read commands there.
+// runTransfer runs a file transfer directly on the recorder's standard input and output, so the data is never copied.
+// No shell gets those descriptors, because its startup files could read commands from them.
 func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
-	if !strings.HasPrefix(l.command, internalSFTP) { // sshd uses no shell for that
+	if !strings.HasPrefix(l.command, internalSFTP) { // sshd runs internal-sftp without a shell
 		var err error
 		if t, err = l.expand(); err != nil {
 			l.sender.Add(recording.KindNote, fmt.Appendf(nil, "recorded as an ordinary command, not as a file transfer: %v", err))
 			return l.runOnPipes()
 		}
 	}
+
 	errs, err := newPipe()
 	if err != nil {
 		return 0, fmt.Errorf("cannot create pipes: %w", err)
@@ -36,37 +37,43 @@ func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
 	if filepath.Base(t.path) == "sftp-server" {
 		t.argv, messages = l.logSFTP(t.argv, errs.read)
 	}
+
 	pid, err := l.startCommand(t.program, stdin, stdout, errs.write)
 	if err != nil {
 		return 0, err
 	}
 	release(stdin, stdout, errs.write)
+
 	var output sync.WaitGroup
 	defer output.Wait()
 	output.Go(func() { relay(messages, never) })
 	return wait(pid)
 }
 
-// expand lets the account's shell read its startup files and expand the command's words, as it would under sshd, and
-// adopts the umask and directory that it then has. Those files can change the answer, so it is judged anew.
+// expand has the account's shell read its startup files and expand the command's words, as it would under sshd, and
+// adopts the shell's resulting umask and directory. Startup files can change the words, so expand checks again that
+// they are a file transfer.
 func (l *login) expand() (transfer, error) {
 	shell := l.shell
 	switch filepath.Base(shell) {
 	case "bash", "dash", "ksh", "sh", "zsh":
-	case "csh", "fish", "tcsh": // they have another syntax
+	case "csh", "fish", "tcsh": // these shells do not use POSIX syntax
 		shell = "/bin/sh"
 	default:
 		return transfer{}, fmt.Errorf("the shell %s may restrict what the account runs", shell)
 	}
+
 	answer, err := l.ask(program{shell, []string{filepath.Base(shell), "-c", `{ umask; printf '\000%s' "$PWD" ` + l.command + "; } >&3"}})
 	if err != nil {
 		return transfer{}, err
 	}
+
 	fields := strings.Split(answer, "\x00")
 	umask, err := strconv.ParseUint(strings.TrimSpace(fields[0]), 8, 9)
 	if err != nil || len(fields) < 3 {
 		return transfer{}, errors.New("the shell did not expand the command")
 	}
+
 	t, found := transferIn(fields[2:])
 	if !found {
 		return transfer{}, errors.New("after shell expansion the command is not a file transfer")
@@ -74,8 +81,9 @@ func (l *login) expand() (transfer, error) {
 	if typed, _ := splitWords(l.command); !slices.Equal(typed, fields[2:]) {
 		l.sender.Add(recording.KindNote, fmt.Appendf(nil, "expanded to %q", fields[2:]))
 	}
+
 	unix.Umask(int(umask))
-	_ = os.Chdir(fields[1]) // sshd too goes on without a home
+	_ = os.Chdir(fields[1]) // sshd also continues if the home directory is missing
 	return t, nil
 }
 
@@ -91,11 +99,13 @@ func (l *login) ask(p program) (string, error) {
 	}
 	answer := os.NewFile(uintptr(fd), "the shell's answer")
 	defer answer.Close()
+
 	pid, err := l.start(p, null, out.write, out.write, fd)
 	release(null, out.write)
 	if err != nil {
 		return "", err
 	}
+
 	go func() {
 		_, _ = wait(pid)
 		exited.set()
@@ -106,6 +116,7 @@ func (l *login) ask(p program) (string, error) {
 	} else {
 		release(out.read)
 	}
+
 	poll(int(exited), unix.POLLIN, -1)
 	const most = 8 << 20 // more than the kernel takes as arguments
 	words, err := io.ReadAll(io.NewSectionReader(answer, 0, most))

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// input carries sudo's standard input to the command, and takes from it only what the command has read. So
-// `while read x; do sudo true; done <list` reads the whole list, and what no command read is not recorded.
+// input relays sudo's standard input to the command, but consumes only the bytes that the command has read. That way
+// `while read x; do sudo true; done <list` sees the whole list, and unread input is not recorded.
 //
 // It offers the command a copy of the next page, in a pipe that holds one page and so is writable only when empty.
 type input struct {
 	to     int
-	peek   func([]byte) (int, error) // copies the next bytes of standard input
-	skip   func(n int)               // takes them
+	peek   func([]byte) (int, error) // reads standard input without consuming it
+	skip   func(n int)               // consumes n bytes of standard input
 	record func([]byte)
 
 	// mu is held while offered or the pipe's content change, so that settle sees both agree.
@@ -32,6 +32,7 @@ func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 	}
 	in := &input{to: p.write, record: record}
 	err = in.shrink()
+
 	taken := make([]byte, os.Getpagesize())
 	_, errSeek := unix.Seek(stdin, 0, io.SeekCurrent)
 	switch {
@@ -71,7 +72,7 @@ func (in *input) shrink() error {
 	return err
 }
 
-// copy carries bytes until standard input ends (io.EOF) or nobody can read them (EPIPE).
+// copy relays input until standard input ends (io.EOF) or the pipe has no reader left (EPIPE).
 func (in *input) copy() error {
 	page := make([]byte, os.Getpagesize())
 	for {
@@ -100,8 +101,10 @@ func (in *input) offer(data []byte) error {
 		in.offered = data
 	}
 	in.mu.Unlock()
+
 	for err == nil {
-		// A shell reads one line and runs it, so a part of a page is recorded after half a second too.
+		// A shell reads only one line before running it, so check every half second for a partly read page and record
+		// that part.
 		events := poll(in.to, unix.POLLOUT, 500)
 		switch {
 		case in.settle() == 0:
@@ -112,13 +115,14 @@ func (in *input) offer(data []byte) error {
 			_ = in.shrink()
 		}
 	}
+
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.offered = nil
 	return err
 }
 
-// settle takes and records what the command has read so far, and returns how many bytes it has yet to read.
+// settle consumes and records the bytes that the command has read so far, and returns how many it has yet to read.
 func (in *input) settle() int {
 	in.mu.Lock()
 	defer in.mu.Unlock()

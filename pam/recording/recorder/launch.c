@@ -33,7 +33,7 @@
 
 struct pim_arguments pim_arguments;
 
-/* bash reads .bashrc for sshd only as the outermost shell, so SHLVL is one of them. */
+/* Variables to unset. SHLVL is included because, under sshd, bash reads .bashrc only as the outermost shell. */
 const char *const pim_recorder_variables[] = { "PIM_SSH_HOME", "SSH_ORIGINAL_COMMAND", "SHLVL", "_",
 					       "_FISH_WARNED_config", "_FISH_WARNED_data", "_FISH_WARNED_cache" };
 const char *const pim_sftp_dirs[] = { "/usr/lib/openssh", "/usr/libexec/openssh", "/usr/lib/ssh",
@@ -52,6 +52,7 @@ static struct pim_arguments parse(int argc, char **argv)
 	if (argc < 2 || (strcmp(argv[1], "login") != 0 && strcmp(argv[1], "sudo") != 0))
 		return a;
 	a.sudo = strcmp(argv[1], "sudo") == 0;
+
 	opterr = 0;
 	while ((option = getopt_long_only(argc - 1, argv + 1, "+", options, NULL)) != -1) {
 		if (option == 'r')
@@ -98,7 +99,10 @@ static void become_recorder(void)
 
 /* ---- a login without a recorder ---- */
 
-/* The agent identifies the session by this process, so this waits up to a second for it to close the connection. */
+/*
+ * Tells the agent that this login has no recorder. The agent identifies the session by this process, so this waits up
+ * to a second for the agent to close the connection.
+ */
 static void report_unrecorded(void)
 {
 	static const char message[9] = "U"; /* kindUnrecorded in pam/recording/protocol, with no time and no data */
@@ -126,7 +130,7 @@ static void exec_if_internal_sftp(const char *command)
 		return;
 	for (size_t i = 0; i < COUNT(pim_sftp_dirs); i++) {
 		snprintf(path, sizeof path, "%s/sftp-server", pim_sftp_dirs[i]);
-		/* Only plain words, because the account's own shell may be there to keep it from running commands. */
+		/* Allow no shell syntax: the account may have a restricted shell, which /bin/sh would bypass. */
 		if (access(path, X_OK) == 0 && !strpbrk(options, "\n;&|<>()$`") && asprintf(&line, "exec %s%s", path, options) > 0)
 			execl("/bin/sh", "sh", "-c", line, (char *)NULL);
 	}
@@ -145,6 +149,7 @@ static _Noreturn void exec_unrecorded(void)
 		setenv("HOME", home, 1);
 	for (size_t i = 0; i < COUNT(pim_recorder_variables); i++)
 		unsetenv(pim_recorder_variables[i]);
+
 	snprintf(name, sizeof name, "-%s", basename(shell));
 	if (command) {
 		exec_if_internal_sftp(command);
@@ -187,7 +192,7 @@ static void handle_forwarded(void (*handler)(int))
 		sigaction(forwarded[i], &(struct sigaction){ .sa_handler = handler, .sa_flags = SA_RESTART }, NULL);
 }
 
-/* Ends this process as the command ended, so that sshd reports the signal. */
+/* Kills this process with the signal that killed the command, so that sshd reports the signal. */
 static _Noreturn void die_by(int number)
 {
 	signal(number, SIG_DFL);
@@ -203,12 +208,13 @@ static _Noreturn void follow(int states, const struct termios *modes)
 
 	handle_forwarded(forward);
 	while (read(states, last, sizeof last) > 0) {
-		if (last[0] == PIM_STARTED && has_streams) { /* or the client would not see the command close them */
+		if (last[0] == PIM_STARTED && has_streams) { /* our copies would hide end of file from the client */
 			close(STDIN_FILENO);
 			close(STDOUT_FILENO);
 			has_streams = false;
 		}
 	}
+
 	close(states);
 	handle_forwarded(SIG_DFL);
 	(void)waitpid(recorder, NULL, 0);
@@ -216,6 +222,7 @@ static _Noreturn void follow(int states, const struct termios *modes)
 		_exit(last[1]);
 	if (last[0] == PIM_SIGNALLED)
 		die_by(last[1]);
+
 	if (modes)
 		(void)tcsetattr(STDERR_FILENO, TCSANOW, modes);
 	if (last[0] != PIM_NOT_STARTED) {
@@ -227,7 +234,7 @@ static _Noreturn void follow(int states, const struct termios *modes)
 	continue_or_refuse();
 }
 
-/* Returns only in the recorder. */
+/* Forks the recorder. Only the child returns; the parent becomes the launcher. */
 static void fork_recorder(void)
 {
 	struct termios modes;
@@ -242,11 +249,12 @@ static void fork_recorder(void)
 		close(states[1]);
 		continue_or_refuse();
 	}
+
 	if (recorder > 0) {
 		close(states[1]);
 		follow(states[0], has_terminal ? &modes : NULL);
 	}
-	close(states[0]); /* the lower of the two, so the other is not PIM_STARTER */
+	close(states[0]); /* this is the lower descriptor, so states[1] cannot be PIM_STARTER */
 	if (dup3(states[1], PIM_STARTER, O_CLOEXEC) < 0)
 		_exit(PIM_EXIT_FAILED);
 	close(states[1]);
@@ -258,7 +266,7 @@ __attribute__((constructor)) static void launch(int argc, char **argv)
 	pim_arguments = parse(argc, argv);
 	if (!pim_arguments.valid)
 		return;
-	/* A login's recorder has the account of the command that it records, which must not be able to trace it. */
+	/* A login's recorder runs as the same account as the command, which must not be able to trace it. */
 	if (prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0) {
 		dprintf(STDERR_FILENO, "pim-ssh: cannot disable ptrace: %s\n", strerror(errno));
 		_exit(PIM_EXIT_FAILED);

@@ -31,7 +31,7 @@ const (
 	stateSignalled  = C.PIM_SIGNALLED
 )
 
-// exitFailed says that the recorder refused or ended the command.
+// exitFailed is the exit code if the recorder refused or ended the command.
 const exitFailed = C.PIM_EXIT_FAILED
 
 var (
@@ -46,9 +46,9 @@ func goStrings(all []*C.char) (texts []string) {
 	return texts
 }
 
-// options are the arguments of both modes.
+// options are the command-line options of the login and sudo modes.
 type options struct {
-	socket   string // the agent's
+	socket   string // path of the agent's socket
 	required bool
 }
 
@@ -64,19 +64,20 @@ func Run() (code int, isValid bool) {
 	if arguments.sudo {
 		return recordSudo(o), true
 	}
-	recordLogin(o) // the launcher exits as the session ended
+	recordLogin(o) // the launcher, not this process, passes on the session's exit status
 	return 0, true
 }
 
 // reserveThreads starts all threads that the recorder can need. Go keeps idle threads, and crashes if it cannot start
 // one. So a host that is out of pids stops the recorder now, and never in the middle of a session.
 //
-// A recording that is not required must also leave pids for the session itself, so it starts some more and ends them.
+// An optional recording must not use up the pids that the session itself needs, so it starts a few extra threads and
+// lets them exit.
 func reserveThreads(required bool) {
 	const (
 		// Each stream waits in a system call. With fewer processors than streams, an echo would wait for Go's scheduler.
 		processors = 8
-		waiting    = 10 // in system calls: the streams, the child or sudo, the agent, signals and the network poller
+		waiting    = 10 // threads blocked on the streams, the child or sudo, the agent, signals and the network poller
 		forSession = 8
 	)
 	runtime.GOMAXPROCS(processors)
@@ -84,6 +85,7 @@ func reserveThreads(required bool) {
 	if !required {
 		count += forSession
 	}
+
 	var started, finished sync.WaitGroup
 	started.Add(count)
 	for i := range count {
@@ -101,7 +103,7 @@ func reserveThreads(required bool) {
 
 func tellLauncher(state, number byte) { _ = writeAll(starter, []byte{state, number}) }
 
-// tellEnd has the launcher end as the command ended.
+// tellEnd tells the launcher to exit with the command's exit code or signal.
 func tellEnd(status syscall.WaitStatus) {
 	if status.Signaled() {
 		tellLauncher(stateSignalled, byte(status.Signal()))

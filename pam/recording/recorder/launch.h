@@ -13,13 +13,13 @@ enum {
 /* A login's recorder tells its launcher each change of state, in two bytes: the state and a number. */
 enum pim_state {
 	PIM_NOT_STARTED, /* the command has not run */
-	PIM_STARTING,    /* it may have */
-	PIM_STARTED,     /* it has, so the launcher no longer needs standard input and output */
+	PIM_STARTING,    /* the command may have started */
+	PIM_STARTED,     /* the command has started, so the launcher can close standard input and output */
 	PIM_EXITED,      /* the session ends with the exit code in the number */
 	PIM_SIGNALLED,   /* the session ends by the signal in the number */
 };
 
-/* env and timeout use this exit code for their own failures too. */
+/* The exit code for the recorder's own failures. env(1) and timeout(1) use the same one. */
 enum { PIM_EXIT_FAILED = 125 };
 
 #define PIM_RECORD_SOCKET "/run/pim-ssh/record.sock"

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	patience = 30 * time.Second // of a required recording with an agent that takes nothing
+	patience = 30 * time.Second // how long a required recording waits for an unresponsive agent
 	grace    = 2 * time.Second  // between SIGHUP and SIGKILL
 )
 
@@ -44,9 +44,9 @@ type login struct {
 	sender    *protocol.Sender
 	hasRun    atomic.Bool // the command has started, or is about to
 
-	// mu is held while a process starts, so that none starts unseen by a signal or after the end.
+	// mu is held while a process starts, so that no process misses a signal or starts after the session was ended.
 	mu     sync.Mutex
-	leader int // of the newest process's session; 0: none yet
+	leader int // pid of the last process started, a session leader; 0 if none yet
 }
 
 // recordLogin records a login, and tells the launcher how it ended.
@@ -70,8 +70,9 @@ func recordLogin(o options) {
 // command has not run, or was ended.
 func (l *login) record(o options) (syscall.WaitStatus, error) {
 	restoreEnvironment()
-	// Daemons then remain descendants of this recorder while it runs, which tells the agent that they have not outlived it.
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // if this fails, the agent may report a gap too many
+	// As a subreaper, the recorder adopts daemons. They remain its descendants, which shows the agent that they have
+	// not outlived it.
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // if this fails, the agent may report a false gap
 
 	begin := recording.Begin{Command: l.command}
 	run := l.runOnPipes
@@ -93,10 +94,12 @@ func (l *login) record(o options) (syscall.WaitStatus, error) {
 		begin.Transfer = t.kind
 		run = func() (syscall.WaitStatus, error) { return l.runTransfer(t) }
 	}
+
 	var err error
 	if l.sender, err = o.start(false, begin); err != nil {
 		return 0, err
 	}
+
 	status, err := l.supervise(run)
 	if lost := l.sender.Close(endOf(status, err)); lost != nil && err == nil {
 		tellUser("the end of this session was not recorded: " + lost.Error())
@@ -104,7 +107,7 @@ func (l *login) record(o options) (syscall.WaitStatus, error) {
 	return status, err
 }
 
-// restoreEnvironment takes out what the forced command, and the shell that started it, have put in.
+// restoreEnvironment undoes the changes that the forced command and its shell made to the environment.
 func restoreEnvironment() {
 	if home, found := os.LookupEnv("PIM_SSH_HOME"); found {
 		os.Setenv("HOME", home)
@@ -125,6 +128,7 @@ func (l *login) supervise(run func() (syscall.WaitStatus, error)) (syscall.WaitS
 		status, err = run()
 		done <- err
 	}()
+
 	for {
 		select {
 		case err := <-done:
@@ -140,7 +144,8 @@ func (l *login) supervise(run func() (syscall.WaitStatus, error)) (syscall.WaitS
 	}
 }
 
-// signal signals the command's process group. If there is no command yet, it returns false, and none will start.
+// signal signals the command's process group. If there is no command yet, it returns false and keeps mu locked, so that
+// none can start.
 func (l *login) signal(s unix.Signal) bool {
 	l.mu.Lock()
 	if l.leader == 0 {
@@ -151,7 +156,7 @@ func (l *login) signal(s unix.Signal) bool {
 	return true
 }
 
-// end ends the command with its jobs, and lets no other start.
+// end kills the command and its jobs. It keeps mu locked, so that no other process can start.
 func (l *login) end() {
 	l.mu.Lock()
 	if l.leader == 0 {
@@ -164,13 +169,13 @@ func (l *login) end() {
 	signalSession(l.leader, unix.SIGKILL)
 }
 
-// program is what to execute.
+// program is an executable with its arguments.
 type program struct {
 	path string
 	argv []string
 }
 
-// inShell is what sshd would execute.
+// inShell returns the shell invocation that sshd would execute without a forced command.
 func (l *login) inShell() program {
 	if !l.isCommand {
 		return program{l.shell, []string{"-" + filepath.Base(l.shell)}}
@@ -178,7 +183,8 @@ func (l *login) inShell() program {
 	return program{l.shell, []string{filepath.Base(l.shell), "-c", l.command}}
 }
 
-// startCommand starts the session's own command. The launcher hears of it beforehand, so that it never runs twice.
+// startCommand starts the session's command. It tells the launcher first, so that the launcher never runs the command a
+// second time.
 func (l *login) startCommand(p program, fds ...int) (pid int, err error) {
 	l.hasRun.Store(true)
 	tellLauncher(stateStarting, 0)
@@ -191,7 +197,8 @@ func (l *login) startCommand(p program, fds ...int) (pid int, err error) {
 	return pid, nil
 }
 
-// start starts a program as sshd does: in a session of its own, whose terminal is its standard input, if that is one.
+// start starts a program in a new session, as sshd does. If its standard input is a terminal, that becomes the
+// controlling terminal.
 func (l *login) start(p program, fds ...int) (pid int, err error) {
 	attr := &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setsid: true, Setctty: term.IsTerminal(fds[0])}}
 	for _, fd := range fds {
@@ -236,15 +243,18 @@ func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	if err := cmp.Or(errIn, errOut, errErrs, errExited); err != nil {
 		return 0, fmt.Errorf("cannot create pipes: %w", err)
 	}
+
 	pid, err := l.startCommand(l.inShell(), in.read, out.write, errs.write)
 	if err != nil {
 		return 0, err
 	}
 	release(in.read, out.write, errs.write)
+
 	go relay(stream{stdin, in.write, l.recordAs(recording.KindInput)}, exited)
 	var outputs sync.WaitGroup
 	outputs.Go(func() { relay(stream{out.read, stdout, l.recordAs(recording.KindOutput)}, never) })
 	outputs.Go(func() { relay(stream{errs.read, stderr, l.recordAs(recording.KindError)}, never) })
+
 	status, err := wait(pid)
 	exited.set()
 	go func() { _, _ = wait(none) }()
@@ -252,8 +262,8 @@ func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	return status, err
 }
 
-// relay copies a stream, and passes its end on in both directions: as end of file, and as SIGPIPE. Standard error
-// stays open for the recorder's own last words.
+// relay copies a stream and then closes both sides, so that the reader sees end of file and the writer gets SIGPIPE.
+// Standard error stays open for the recorder's own messages.
 func relay(s stream, until latch) {
 	_ = s.copy(until)
 	release(s.from)

@@ -6,14 +6,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tellSudo tells a person that a sudo run is recorded. Programs are not told: they would take the line for output.
+// tellSudo tells an interactive user that a sudo run is recorded. It prints nothing for programs, which would mistake
+// the line for output.
 func tellSudo(args []string) {
 	if _, err := unix.IoctlGetTermios(stderr, unix.TCGETS); err == nil && !isByProgram(args) {
 		tellUser("this sudo run is recorded")
 	}
 }
 
-// isByProgram reports whether sudo's options say that nobody types: ansible calls it on a terminal, with -n or -S.
+// isByProgram reports whether sudo's options suggest that a program called it. Ansible, for example, uses a terminal
+// but passes -n or -S.
 func isByProgram(args []string) bool {
 	const withValue = "aCcDghpRrTtUu"
 	for i := 1; i < len(args) && strings.HasPrefix(args[i], "-") && args[i] != "--"; i++ {

@@ -8,13 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// account is the account under which the streams of sudo are copied. The package creates it.
+// account is the unprivileged account that relays sudo's streams. Installing pim-ssh's package creates it.
 const account = "pim-record"
 
-// dropPrivileges gives up root for good, before the first byte passes. sudo's caller chose the descriptors, and some check
-// who reads or writes: a socket names the writer's real uid, and a write by root keeps a setuid bit and passes a quota.
+// dropPrivileges permanently gives up root before any data is relayed. sudo's caller chose the descriptors, and it
+// matters who uses them: a socket tells its peer the writer's real uid, and a write by root preserves a setuid bit and
+// ignores quotas.
 //
-// An upgrade installs this program before it creates the account, so nobody's ids are used if that is missing.
+// An upgrade installs this program before it creates the account. Until then, the ids of the account "nobody" are used.
 func dropPrivileges() error {
 	const nobody = 65534
 	uid, gid, found := localAccount(account)
@@ -29,8 +30,9 @@ func dropPrivileges() error {
 	return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // a change of ids resets it to the host's default
 }
 
-// signaller signals one process, also after dropPrivileges. It is a pipe with that process as its owner (F_SETOWN): the
-// kernel signals the owner with the privileges of whoever named it, and never reaches a later process with the same pid.
+// signaller can signal one process even after dropPrivileges. It is a pipe with that process as its owner (F_SETOWN).
+// The kernel signals the owner with the privileges that the caller of F_SETOWN had, and never signals a later process
+// that reuses the pid.
 type signaller pipe
 
 func newSignaller(pid int) (signaller, error) {
@@ -46,6 +48,6 @@ func (s signaller) send(signal unix.Signal) {
 	_, _ = unix.FcntlInt(fd, unix.F_SETSIG, int(signal))
 	_, _ = unix.FcntlInt(fd, unix.F_SETFL, unix.O_ASYNC)
 	_ = writeAll(s.write, []byte{0})
-	_, _ = unix.FcntlInt(fd, unix.F_SETFL, 0) // or reading or closing the pipe could send another
+	_, _ = unix.FcntlInt(fd, unix.F_SETFL, 0) // clear O_ASYNC, or reading or closing could send a second signal
 	_, _ = unix.Read(s.read, make([]byte, 1))
 }

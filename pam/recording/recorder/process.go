@@ -6,7 +6,7 @@ import (
 	"os"
 )
 
-// process is what the kernel says of one.
+// process holds fields of /proc/PID/stat.
 type process struct {
 	state    rune
 	session  int

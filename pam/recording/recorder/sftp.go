@@ -8,15 +8,16 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// sftpOptions are whole options of sftp-server and nothing else, so that ours count if they stand after them.
+// sftpOptions matches a NUL-separated list of complete sftp-server options and nothing else, so that options appended
+// to the list take effect.
 var sftpOptions = regexp.MustCompile(`^(\x00-[eR]|\x00-[dflPpu]\x00?[^\x00]+)*$`)
 
 func isSFTPServer(args []string) bool {
 	return len(args) == 0 || sftpOptions.MatchString("\x00"+strings.Join(args, "\x00"))
 }
 
-// logSFTP returns arguments with which sftp-server logs each file and its size to standard error, and a stream that
-// makes notes of that log. If the administrator has asked for it in syslog, it still goes there.
+// logSFTP returns arguments that make sftp-server log each file and its size to standard error, and a stream that
+// records those lines as notes. If the administrator configured logging to syslog, the lines still go there too.
 func (l *login) logSFTP(argv []string, log int) ([]string, stream) {
 	level := strings.ToUpper(optionIn(argv, "-l"))
 	facility := strings.ToUpper(optionIn(argv, "-f"))

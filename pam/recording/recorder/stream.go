@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const bufferSize = 64 << 10 // what a pipe holds
+const bufferSize = 64 << 10 // the default capacity of a pipe
 
 // stream carries bytes from one descriptor to another.
 type stream struct {
@@ -32,10 +32,10 @@ func (s stream) copy(until latch) error {
 	}
 }
 
-// drain carries what has been written to the source so far. It ends also if somebody goes on writing.
+// drain copies the data already written to the source. It returns even if a process keeps writing.
 func (s stream) drain() error {
 	buffer := make([]byte, bufferSize)
-	// A terminal holds more than it admits.
+	// A terminal can buffer more bytes than unread reports.
 	for left := max(unread(s.from), 2*bufferSize); left > 0 && poll(s.from, unix.POLLIN, 0) != 0; {
 		n, err := s.pass(buffer)
 		if err != nil {
@@ -46,7 +46,7 @@ func (s stream) drain() error {
 	return nil
 }
 
-// pass carries the bytes of one read.
+// pass reads once from the source, and records and forwards the data.
 func (s stream) pass(buffer []byte) (int, error) {
 	n, err := unix.Read(s.from, buffer)
 	switch {
@@ -57,6 +57,7 @@ func (s stream) pass(buffer []byte) (int, error) {
 	case n == 0:
 		return 0, io.EOF
 	}
+
 	if s.record != nil {
 		s.record(buffer[:n])
 	}
@@ -66,7 +67,8 @@ func (s stream) pass(buffer []byte) (int, error) {
 	return n, writeAll(s.to, buffer[:n])
 }
 
-// awaitBytes waits until from can be read. It watches to as well, so that a quiet command learns that its reader left.
+// awaitBytes waits until the source is readable. It also watches the destination, so that a closed reader is noticed
+// even while the command prints nothing.
 func awaitBytes(from, to int, until latch) error {
 	fds := []unix.PollFd{{Fd: int32(until), Events: unix.POLLIN}, {Fd: int32(to)}, {Fd: int32(from), Events: unix.POLLIN}}
 	for {
@@ -85,13 +87,14 @@ func awaitBytes(from, to int, until latch) error {
 	}
 }
 
-// unread returns how many bytes wait in a pipe. Either end can ask.
+// unread returns the number of unread bytes in a pipe. It works on either end.
 func unread(fd int) int {
 	n, _ := unix.IoctlGetUint32(fd, unix.TIOCINQ)
 	return int(n)
 }
 
-// byLines returns a function that takes bytes, and calls each for every line in them. A line without end is cut.
+// byLines returns a function that buffers data and invokes the callback for every complete line. An unterminated line
+// is passed on once it reaches bufferSize.
 func byLines(end string, each func(line []byte)) func([]byte) {
 	var rest []byte
 	return func(data []byte) {

@@ -21,24 +21,25 @@ type run struct {
 	terminal uint32 // sudo's controlling terminal; 0: none
 	sender   *protocol.Sender
 
-	swaps   map[int]int // for a descriptor of sudo, the one of ours that replaces it
+	swaps   map[int]int // maps a descriptor of sudo to the recorder's replacement for it
 	input   *input      // nil: standard input is not recorded
 	outputs []stream
-	exited  latch // set when the command has
+	exited  latch // set when the command has exited
 
-	failures chan error // of reads and writes that the command takes for successful
+	failures chan error // I/O errors that the command cannot see, because it uses the pipes
 }
 
 // recordSudo records the run of the sudo that started this process, and returns an exit code when nobody can write to its
 // streams any more. starter is a socket to pam_pim.so inside sudo. pam/module/recorder.c describes the messages.
 func recordSudo(o options) int {
-	// What ends the command must not end the recorder, which has the command's last words to pass on.
+	// Signals that end the command must not end the recorder, which still has to pass on the command's final output.
 	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
 	peer, err := unix.GetsockoptUcred(starter, unix.SOL_SOCKET, unix.SO_PEERCRED)
 	if err != nil {
 		tellUser("pim-record sudo can only be started by pam_pim.so; see pim-record(8)")
 		return exitFailed
 	}
+
 	r, err := joinSudo(o, int(peer.Pid))
 	if err != nil {
 		_ = unix.Sendmsg(starter, []byte(err.Error()), nil, nil, unix.MSG_NOSIGNAL)
@@ -59,12 +60,14 @@ func joinSudo(o options, pid int) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
 	r := &run{sudo: signals, terminal: sudo.terminal, swaps: map[int]int{}, exited: exited, failures: make(chan error, 8)}
 	begin := beginOf(args, log)
 	if r.sender, err = o.start(true, begin); err != nil {
 		return nil, err
 	}
+
 	if r.terminal != 0 && !log.hasTerminal() {
 		why := errors.New("sudo is not logging terminal output for pim-ssh; ask an operator to run `pim-hostd " +
 			"doctor` on this host")
@@ -74,6 +77,7 @@ func joinSudo(o options, pid int) (*run, error) {
 		}
 		r.sender.Gap("terminal output is not recorded, because sudo is not logging it for pim-ssh")
 	}
+
 	if err = cmp.Or(r.pipeLog(log), r.pipeStreams(begin.Transfer != "")); err == nil {
 		tellSudo(args)
 		err = r.handOver()
@@ -96,6 +100,7 @@ func (r *run) handOver() error {
 		fds = append(fds, fd)
 		ours[fd] = true
 	}
+
 	if err := unix.Sendmsg(starter, numbers, unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL); err != nil {
 		return err
 	}

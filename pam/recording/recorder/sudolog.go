@@ -14,8 +14,9 @@ import (
 // logsDir is where the sudoers file of a recorded grant has sudo make a directory for each run's I/O log.
 const logsDir = "/run/pim-ssh/iolog"
 
-// sudoLog is the I/O log that sudo has opened, and not yet written to. sudo has the terminal, so that log is the way
-// to record it. Pipes take the place of the log's files: nothing rests on a disk, and sudo waits for a slow recorder.
+// sudoLog is the I/O log that sudo has opened but not yet written to. sudo controls the terminal, so terminal output is
+// recorded through this log. The log's files are replaced by pipes, so nothing is stored on disk and sudo waits for a
+// slow recorder.
 type sudoLog struct {
 	info iolog.Info
 	fds  map[string]int // sudo's descriptors, by the name of the file
@@ -35,6 +36,7 @@ func takeLog(pid int) sudoLog {
 			dir = filepath.Dir(path)
 		}
 	}
+
 	if dir != "" {
 		log.info, _ = iolog.ReadInfo(dir)
 		_ = os.RemoveAll(dir)

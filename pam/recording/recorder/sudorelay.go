@@ -22,6 +22,7 @@ func (r *run) relay() {
 		r.endCommand(finishing)
 		return
 	}
+
 	if r.await(drained, nil) {
 		r.settleInput()
 		// sudo's monitor process has the pipes too, and exits a moment after the command.
@@ -31,6 +32,7 @@ func (r *run) relay() {
 			return
 		}
 	}
+
 	if err := r.sender.Err(); err != nil {
 		r.answer(ended(err))
 		return
@@ -40,7 +42,7 @@ func (r *run) relay() {
 	r.close()
 }
 
-// close ends the recording without a status, because sudo tells PAM none.
+// close ends the recording without an exit status, because sudo does not pass the status to PAM.
 func (r *run) close() { _ = r.sender.Close(recording.End{}) }
 
 func (r *run) await(event <-chan struct{}, limit <-chan time.Time) bool {
@@ -65,6 +67,7 @@ func (r *run) startStreams(finishing chan<- struct{}) (drained, done <-chan stru
 			release(stdin, r.input.to)
 		})
 	}
+
 	for _, s := range r.outputs {
 		carried[s.to] = true
 		draining.Add(1)
@@ -81,11 +84,13 @@ func (r *run) startStreams(finishing chan<- struct{}) (drained, done <-chan stru
 			release(s.from, s.to)
 		})
 	}
+
 	for _, fd := range []int{stdin, stdout, stderr} {
 		if !carried[fd] {
 			release(fd)
 		}
 	}
+
 	go func() {
 		hearModule()
 		r.exited.set()
@@ -103,7 +108,7 @@ func whenDone(group *sync.WaitGroup) <-chan struct{} {
 	return done
 }
 
-// check keeps an error that the command would have met itself, such as a full disk.
+// check saves an I/O error that the command would have seen without the recorder, such as a full disk.
 func (r *run) check(verb string, err error) {
 	if err != nil && err != io.EOF && err != unix.EPIPE && err != unix.ECONNRESET {
 		r.failures <- fmt.Errorf("cannot %s for the command: %w", verb, err)

@@ -9,7 +9,8 @@ import (
 
 // This code runs after the recorder has given up root.
 
-// beginOf has the command as sudo resolved it, or without a log as it was typed.
+// beginOf returns the Begin of a sudo run. It has the command as sudo resolved it or, if there is no log, as it was
+// typed.
 func beginOf(args []string, log sudoLog) recording.Begin {
 	if log.info.Command == "" {
 		return recording.Begin{Command: iolog.Quote(args)}
@@ -21,8 +22,8 @@ func beginOf(args []string, log sudoLog) recording.Begin {
 	return begin
 }
 
-// pipeStreams makes pipes for the standard streams that sudo's log of the terminal does not have. Output and errors
-// share one if they go to the same file, which keeps their order.
+// pipeStreams creates pipes for the standard streams that sudo's terminal log does not cover. If stdout and stderr go
+// to the same file, they share one pipe, which preserves their order.
 func (r *run) pipeStreams(isTransfer bool) error {
 	in, recordsIn := r.inspect(stdin)
 	out, recordsOut := r.inspect(stdout)
@@ -34,6 +35,7 @@ func (r *run) pipeStreams(isTransfer bool) error {
 			return err
 		}
 	}
+
 	shared := recordsOut && recordsErrs && out.Ino != 0 && out.Dev == errs.Dev && out.Ino == errs.Ino
 	if recordsOut && !isTransfer {
 		if err := r.pipeOutput(stdout, stdout, r.recordAs(recording.KindOutput)); err != nil {
@@ -49,14 +51,14 @@ func (r *run) pipeStreams(isTransfer bool) error {
 	return nil
 }
 
-// inspect reports whether a standard descriptor needs a pipe. One of another terminal than sudo's own does, as after
-// setsid, but only for output: keystrokes are never recorded.
+// inspect reports whether a standard descriptor needs a pipe to be recorded. A terminal needs one only if it is not
+// sudo's own, as after setsid, and only for output, because keystrokes are never recorded.
 func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
 	if err != nil {
 		return file, false
 	}
-	_ = unix.Fstat(fd, &file) // an account's FUSE mount refuses that to root, and still reads and writes
+	_ = unix.Fstat(fd, &file) // a user's FUSE mount can refuse fstat, even to root, yet allow I/O
 	fileType := file.Mode & unix.S_IFMT
 	wrongWay := unix.O_RDONLY
 	if fileType == unix.S_IFCHR {
@@ -64,6 +66,7 @@ func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 			return file, fd != stdin && terminal != r.terminal
 		}
 	}
+
 	if fd == stdin {
 		wrongWay = unix.O_WRONLY
 	}
@@ -79,7 +82,8 @@ func (r *run) pipeOutput(replaced, to int, record func([]byte)) error {
 	return err
 }
 
-// recordAs records output after the input that caused it.
+// recordAs returns a function that records output. It records the input read so far first, to keep cause and effect in
+// order.
 func (r *run) recordAs(kind recording.Kind) func([]byte) {
 	return func(data []byte) {
 		r.settleInput()
@@ -93,7 +97,8 @@ func (r *run) settleInput() {
 	}
 }
 
-// pipeLog replaces the log's files. What sudo writes to the others, such as keystrokes, goes nowhere.
+// pipeLog replaces the log's ttyout and timing files with pipes, and all its other files, such as keystrokes, with
+// /dev/null.
 func (r *run) pipeLog(log sudoLog) (err error) {
 	for name, fd := range log.fds {
 		switch name {

@@ -44,6 +44,7 @@ func (t *terminal) open() (err error) {
 	if err = cmp.Or(err, unix.IoctlSetPointerInt(t.master, unix.TIOCSPTLCK, 0)); err != nil {
 		return err
 	}
+
 	t.name = fmt.Sprintf("/dev/pts/%d", number)
 	if t.slave, err = unix.Open(t.name, flags, 0); err != nil {
 		return err
@@ -86,7 +87,7 @@ func (t *terminal) makeRaw() (typed []byte) {
 
 func (t *terminal) restore() { _ = unix.IoctlSetTermios(stdin, unix.TCSETS, t.modes) }
 
-// errHungUp ends the recorder, and with its descriptors the kernel hangs up the command's terminal.
+// errHungUp makes the recorder exit. That closes the master, so the kernel hangs up the command's terminal too.
 var errHungUp = errors.New("the terminal was hung up")
 
 // runOnTerminal returns when the command has exited and all that it wrote is passed on. Like sshd, it does not wait
@@ -96,12 +97,14 @@ func (l *login) runOnTerminal(t *terminal) (status syscall.WaitStatus, err error
 	if err != nil {
 		return 0, err
 	}
+
 	typed := t.makeRaw()
 	os.Setenv("SSH_TTY", t.name)
 	pid, err := l.startCommand(l.inShell(), t.slave, t.slave, t.slave)
 	if err != nil {
 		return 0, err
 	}
+
 	go func() {
 		_ = writeAll(t.master, typed)
 		_ = stream{from: stdin, to: t.master}.copy(never)
@@ -112,15 +115,17 @@ func (l *login) runOnTerminal(t *terminal) (status syscall.WaitStatus, err error
 			l.sender.Add(recording.KindResize, fmt.Appendf(nil, "%dx%d", columns, rows))
 		}
 	}()
+
 	waited := make(chan syscall.WaitStatus, 1)
 	go func() {
-		status, _ := wait(pid) // nobody else waits for it
+		status, _ := wait(pid) // nothing else reaps this child
 		waited <- status
 		exited.set()
 	}()
+
 	output := stream{t.master, stdout, func(data []byte) { l.sender.AddAll(recording.KindOutput, data) }}
 	if output.copy(exited) != errInterrupted {
-		_ = unix.Kill(pid, unix.SIGHUP) // now, and not only after the agent has the recording
+		_ = unix.Kill(pid, unix.SIGHUP) // signal now, because the recorder waits for the agent before it exits
 		return 0, errHungUp
 	}
 	_ = output.drain()

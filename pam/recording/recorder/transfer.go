@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// transfer is the server of a file transfer. Its standard input and output are not recorded, so it must be the
-// system's own program, with arguments under which it gives them to no other.
+// transfer is the server side of a file transfer. Its standard input and output are not recorded, so it must be the
+// system's own program, with arguments that cannot make it hand those streams to another program.
 type transfer struct {
 	kind string // scp, sftp, rsync or git
 	program
@@ -57,11 +57,13 @@ func transferIn(words []string) (transfer, bool) {
 	default:
 		return transfer{}, false
 	}
+
 	path, found := find(words[0], dirs)
 	return transfer{kind, program{path, words}}, found
 }
 
-// transferBySudo takes sudo with -n and -u NAME. sudo gets the program's path, so no PATH can choose another.
+// transferBySudo recognises a transfer run through sudo with no options but -n and -u NAME. It gives sudo the program's
+// full path, so that PATH cannot select another program.
 func transferBySudo(words []string) (transfer, bool) {
 	at := 1
 	for ; at < len(words) && (words[at] == "-n" || words[at] == "-u"); at++ {
@@ -104,7 +106,8 @@ func isSCPServer(args []string) (server bool) {
 	return server
 }
 
-// isRsyncServer excludes the daemon, whose configuration can name commands.
+// isRsyncServer reports whether args start rsync as a server. Daemon mode is excluded, because its configuration can
+// run commands.
 func isRsyncServer(args []string) bool {
 	return len(args) > 0 && args[0] == "--server" && !slices.ContainsFunc(args, func(arg string) bool {
 		return strings.HasPrefix(arg, "--daemon") || strings.HasPrefix(arg, "--config")

@@ -8,28 +8,30 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// An anchor is a report that puts the hash of a recording's newest chunk into the audit log.
 const (
-	anchorRules = 6               // from this version of the rules on, brokers take anchors
-	firstAnchor = 5 * time.Second // after a recording began
+	anchorRules = 6               // the first rules version in which brokers accept anchors
+	firstAnchor = 5 * time.Second // delay from the start of a recording to its first anchor
 	anchorPause = 2 * time.Minute // between two anchors of a recording that grows
-	// anchorRetry follows an anchor that could not be saved: each try may use a number of the host's reports.
+	// anchorRetry is the pause after saving an anchor fails, because each attempt may use up a report sequence number.
 	anchorRetry = 30 * time.Second
 	maxAnchors  = 256 // in one tick
 )
 
-// needsAnchor reports whether the record lacks something of the recording.
+// needsAnchor reports whether the recording has changed since it was last reported to the audit log.
 func (c *chain) needsAnchor() bool {
 	return c.anchor() != c.Anchored && (c.Header.Number > 0 || c.Gaps > 0)
 }
 
-// dueAnchors returns the reports to save after the next sync. While the outbox has no room, a recording's state
-// stands for its anchor. The caller holds mu.
+// dueAnchors returns the anchor reports to save after the next sync. A full outbox loses no anchor, because it is
+// rebuilt from the recording's state. The caller holds mu.
 func (s *Sealer) dueAnchors() (reports []statement.Report) {
 	host := s.c.Host.Snapshot()
 	now := s.c.Clock.Boot()
 	if host.Rules < anchorRules || host.Removed != nil || now < s.anchorsFrom {
 		return nil
 	}
+
 	var due []*chain
 	for _, c := range s.chains {
 		if c.needsAnchor() && !c.awaitsLeftoverCheck() && (c.Over || now >= c.anchorAt || (c.Gaps > 0 && c.Anchored.Gaps == 0)) {
@@ -39,6 +41,7 @@ func (s *Sealer) dueAnchors() (reports []statement.Report) {
 	slices.SortFunc(due, func(a, b *chain) int { // those with gaps first, since they raise an alert
 		return cmp.Or(cmp.Compare(min(b.Gaps, 1), min(a.Gaps, 1)), cmp.Compare(a.since, b.since))
 	})
+
 	for _, c := range due[:min(len(due), maxAnchors)] {
 		h := c.Header
 		reports = append(reports, statement.Report{What: statement.SessionRecorded, Grant: string(h.Grant),
@@ -58,6 +61,7 @@ func (s *Sealer) saveAnchors(reports []statement.Report) {
 		s.anchorsFrom = now + anchorRetry
 		s.logRarely("cannot save the report of a recording's hash; trying again later", err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, report := range reports[:saved] {

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// setAside keeps a piece that brokers will not take, as a line of one file for each day. The name ends as
-// Spool.DropOldAside expects, which deletes the file in time.
+// setAside saves a chunk that the brokers will not accept, by appending it to a daily file. The file is named so that
+// Spool.DropOldAside eventually deletes it.
 func (s *Sealer) setAside(encoded []byte) {
 	if err := s.appendAside(encoded); err != nil {
 		s.logRarely("cannot save a recording chunk that the brokers refused; it is lost", err)
@@ -33,6 +33,7 @@ func (s *Sealer) appendAside(encoded []byte) error {
 	if err := s.checkDisk(false); err != nil {
 		return err
 	}
+
 	day := s.c.Clock.Wall().Truncate(24 * time.Hour)
 	f, err := os.OpenFile(fmt.Sprint(prefix, day.UnixNano()), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {

@@ -14,36 +14,36 @@ import (
 	"pim-ssh/pam/recording/iolog"
 )
 
-// Break-glass needs no agent, so sudo writes its logs to the host's disk, where they stay. Each is one recording. What
-// does not fit into the spool is no gap: it is read later.
+// Break-glass works without the agent, so sudo writes its logs to the host's disk, where they stay. Each log becomes
+// one recording. A full queue causes no gap, because the rest of the log is read later.
 
 // maxPerPoll is how many bytes of one log are read between two ticks.
 const maxPerPoll = 4 << 20
 
-// EntryLogs takes the directories of the logs that sudo has begun during a break-glass entry. It is called again and
-// again while the entry lasts, and last with isOver. sudo cannot tell overlapping sessions apart, so a log that two of
-// them name is recorded under both. Each session can then be played and verified by itself.
+// EntryLogs registers the directories of the logs that sudo has started during a break-glass session. It is called
+// repeatedly during the session, and finally with isOver. sudo cannot tell overlapping sessions apart, so a log that
+// two sessions list is recorded under both. Each session can then be played and verified by itself.
 func (s *Sealer) EntryLogs(entry uint64, dirs []string, isOver bool) {
 	<-s.loaded
 	if s.broken.Load() != nil {
 		return
 	}
-	// The caller never names an entry again that is over, so that must outlast a crash.
+	// The caller does not mention a finished session again, so its end must be synced to survive a crash.
 	if err := syncFiles(s.noteLogs(entry, dirs, isOver)); err != nil {
 		s.logRarely("cannot sync recordings to disk", err)
 	}
 }
 
-// noteLogs returns the files to sync.
+// noteLogs starts a recording for each new log and notes whether the session is over. It returns the files to sync.
 func (s *Sealer) noteLogs(entry uint64, dirs []string, isOver bool) (paths []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, dir := range dirs {
 		info, err := os.Stat(filepath.Join(dir, "log")) // sudo writes it once
 		if err != nil {
-			continue // the report of the entry's end says so
+			continue // the report of the session's end lists the missing log
 		}
-		source := fmt.Sprint(entry, " ", dir, " ", info.ModTime().UnixNano()) // numbers begin again if root removes the logs
+		source := fmt.Sprint(entry, " ", dir, " ", info.ModTime().UnixNano()) // sudo reuses directory names if root removes the logs
 		if s.bySource[source] == nil && s.recipients() != nil {
 			s.newChain(state{Source: source, Log: dir, Entries: []uint64{entry}, Header: recording.Header{
 				Session: fmt.Sprintf("e-%d", entry), Service: "sudo", Account: policy.BreakglassAccount,
@@ -51,6 +51,7 @@ func (s *Sealer) noteLogs(entry uint64, dirs []string, isOver bool) (paths []str
 			s.newLogs.Set()
 		}
 	}
+
 	for _, c := range s.chains {
 		if isOver && slices.Contains(c.Entries, entry) {
 			c.Entries = slices.DeleteFunc(slices.Clone(c.Entries), func(n uint64) bool { return n == entry })
@@ -71,12 +72,12 @@ type logFollower struct {
 type followedLog struct {
 	*iolog.Reader
 	read uint64           // how many events it has returned
-	next *recording.Event // the last of them, while it does not fit
+	next *recording.Event // an event that was read but does not fit into the queue yet
 }
 
 func (s *Sealer) newLogFollower() *logFollower { return &logFollower{s, map[*chain]*followedLog{}} }
 
-// poll reads on in each log, and reports whether any is left.
+// poll reads the new part of each log, and reports whether any log is still unfinished.
 func (f *logFollower) poll() (more bool) {
 	var open []*chain
 	f.mu.Lock()
@@ -86,6 +87,7 @@ func (f *logFollower) poll() (more bool) {
 		}
 	}
 	f.mu.Unlock()
+
 	for _, c := range open {
 		isOver := f.follow(c)
 		more = more || !isOver
@@ -107,18 +109,20 @@ func (f *logFollower) follow(c *chain) (isOver bool) {
 	if isUnwanted {
 		return true
 	}
+
 	log := f.logs[c]
 	if log == nil {
 		log = &followedLog{Reader: iolog.NewReader(dir)}
 		begin, err := log.Begin()
 		if err != nil && !isEntryOver && !log.Complete() && f.c.Clock.Boot()-c.since < recorderWait {
-			return false // sudo may be writing it
+			return false // sudo may still be writing log.json
 		}
 		f.logs[c] = log
 		f.mu.Lock()
 		c.begin = &begin
 		f.mu.Unlock()
 	}
+
 	isComplete := log.Complete()
 	err := f.readOn(c, log)
 
@@ -127,6 +131,7 @@ func (f *logFollower) follow(c *chain) (isOver bool) {
 	if c.hasNews() && (err == nil || !isComplete || !errors.Is(err, io.EOF)) && f.seal(c, nil) != nil {
 		return false
 	}
+
 	var end recording.End
 	switch {
 	case err == nil, errors.Is(err, io.EOF) && !isComplete && !isEntryOver:
@@ -150,7 +155,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// readOn adds events of a log until it has no more, which is io.EOF. It returns nil if it stopped before.
+// readOn adds a log's new events to the recording. It returns io.EOF once it has read them all, and nil if it stopped
+// early because it reached maxPerPoll or could not seal a chunk.
 func (f *logFollower) readOn(c *chain, log *followedLog) error {
 	for size := 0; size < maxPerPoll; {
 		if log.next == nil {
@@ -162,7 +168,7 @@ func (f *logFollower) readOn(c *chain, log *followedLog) error {
 			log.read = log.read + 1
 		}
 		f.mu.Lock()
-		isNew := log.read > c.taken // the last agent sealed the others
+		isNew := log.read > c.taken // earlier events were sealed before the agent restarted
 		fits := !isNew || !f.isFull(c, *log.next) || f.seal(c, nil) == nil
 		if isNew && fits {
 			f.add(c, *log.next)

@@ -11,19 +11,19 @@ import (
 	"pim-ssh/broker"
 )
 
-// limits bound what recordings take of the host.
+// limits bound the host resources that recordings use.
 type limits struct {
-	spool      int64 // bytes of pieces that wait for brokers
-	keepFree   int64 // bytes of the disk that are left to reports, ends and everybody else
-	recordings int64 // that are open, or wait for brokers
+	spool      int64 // bytes of chunks waiting to be sent to the brokers
+	keepFree   int64 // bytes of disk kept free for reports, ends of grants and other programs
+	recordings int64 // recordings that are open or waiting to be sent
 	streams    int64 // connections of recorders
-	buffered   int   // bytes of events in memory; beyond that pieces are sealed early
+	buffered   int   // bytes of events in memory; above this, chunks are sealed early
 }
 
 var defaultLimits = limits{spool: 256 << 20, keepFree: 32 << 20, recordings: 32768, streams: 1024, buffered: 16 << 20}
 
-// shares divides a limit among grants. No grant may have more than is left, so the first gets half at most, the second
-// half of the rest, and a new one always finds some.
+// shares divides a limit among grants. No grant may use more than remains free, so the first gets at most half, the
+// second half of the rest, and there is always some left for a new grant.
 type shares struct {
 	mu      sync.Mutex // guards the fields; never held during a write
 	total   int64
@@ -64,10 +64,10 @@ var (
 	errFIPS      = errors.New("pim-hostd runs with fips140=only, which forbids the ciphers that age uses")
 )
 
-// anyGrant stands for a grant that has nothing yet.
+// anyGrant is a placeholder for a grant that has used none of its share.
 const anyGrant broker.GrantID = "new"
 
-// CanRecord returns why a recording that began now would be lost. It does not wait for a write.
+// CanRecord returns an error if a recording that started now would be lost. It never blocks on a disk write.
 func (s *Sealer) CanRecord() error {
 	if s.recipients() == nil {
 		return nil
@@ -75,7 +75,7 @@ func (s *Sealer) CanRecord() error {
 	return s.checkStart(anyGrant)
 }
 
-// cannotSeal returns why no piece can be made, whatever room there is.
+// cannotSeal returns an error if no chunk can be sealed, regardless of free space.
 func (s *Sealer) cannotSeal() error {
 	if err := s.broken.Load(); err != nil {
 		return *err
@@ -86,7 +86,7 @@ func (s *Sealer) cannotSeal() error {
 	return nil
 }
 
-// checkStart returns why a new recording under a grant would be lost.
+// checkStart returns an error if a new recording under the grant would be lost.
 func (s *Sealer) checkStart(grant broker.GrantID) error {
 	if err := s.cannotSeal(); err != nil {
 		return err
@@ -105,14 +105,14 @@ func (s *Sealer) checkStart(grant broker.GrantID) error {
 	return s.checkCapacity(grant, s.limits.spool/256, false)
 }
 
-// checkCapacity returns why a piece of that size cannot be kept. The piece that ends a recording with a gap is small, and
-// gets some room more.
+// checkCapacity returns an error if there is no space for a chunk of the given size. isSmall marks a final chunk
+// without recorded data, which may exceed the limits slightly so that a recording can still end with a gap.
 func (s *Sealer) checkCapacity(grant broker.GrantID, size int64, isSmall bool) error {
 	limit := s.limits.spool
 	if isSmall {
 		limit += limit / 16
 	}
-	// A few pieces that wait can keep many files.
+	// Check the journal's size too, because a few unsent chunks can prevent many segments from being deleted.
 	if !s.spooled.fits(grant, size, limit) || s.journal.size.Load() >= 2*limit {
 		return errSpoolFull
 	}
@@ -128,7 +128,7 @@ func (s *Sealer) checkDisk(isSmall bool) error {
 	if isSmall {
 		keep -= keep / 4
 	}
-	if disk.Blocks > 0 && disk.Bfree*uint64(disk.Bsize) < uint64(keep) { // some file systems do not count
+	if disk.Blocks > 0 && disk.Bfree*uint64(disk.Bsize) < uint64(keep) { // some file systems report no block counts
 		return errDiskFull
 	}
 	return nil

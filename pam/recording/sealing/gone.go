@@ -22,8 +22,8 @@ var (
 	errGoneMeanwhile = errors.New("its recorder exited while pim-hostd was not running")
 )
 
-// recorderLeft ends a recording whose recorder has closed its connection without an End. What a required one leaves
-// behind is ended too.
+// recorderLeft ends a recording whose recorder closed its connection without an End. If recording is required, it also
+// ends the session.
 func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
 	if slices.ContainsFunc(grants, s.endedEarly) {
 		s.abort(c, "its grant ended", false)
@@ -33,13 +33,14 @@ func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
 	s.abort(c, errRecorderGone.Error(), true)
 }
 
-// endedEarly is false for a grant that has lapsed: that hangs up first, or is extended.
+// endedEarly reports whether a grant was ended before its expiry. Expiry does not explain a missing End, because the
+// session then gets a hang-up first, or is extended.
 func (s *Sealer) endedEarly(stem broker.Stem) bool {
 	g, _ := s.c.Host.Lookup(stem)
 	return g.EndedEarly()
 }
 
-// checkRecorder ends a recording of the last agent, unless its recorder may still return.
+// checkRecorder ends a recording from before the agent's restart, unless its recorder may still reconnect.
 func (s *Sealer) checkRecorder(c *chain) {
 	why := errGoneMeanwhile
 	if stat, err := system.ReadStat(c.Recorder.PID); err == nil && stat.Process == c.Recorder {
@@ -52,7 +53,7 @@ func (s *Sealer) checkRecorder(c *chain) {
 	s.abort(c, why.Error(), true)
 }
 
-// endIfRequired ends the session of a recording that is required.
+// endIfRequired ends the recording's session if its role requires recording, and reports whether it did.
 func (s *Sealer) endIfRequired(c *chain, why error) bool {
 	session, isRunning := s.running(c.Session)
 	if !isRunning || session.Record != policy.RecordRequired {

@@ -15,14 +15,16 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// The journal is numbered files of lines, so that one sync serves all recordings. A line is
+// The journal is a series of numbered files (segments) that all recordings share, so that one sync covers them all.
+// Each line is
 //
 //	MARK CRC STATE<tab>PIECE
 //
-// STATE and PIECE are JSON, and PIECE may be missing. A piece and the state after it are one line, so that a crash
-// leaves both or neither. MARK is overwritten when brokers have the piece, and is outside the CRC.
+// STATE and PIECE (a chunk) are JSON, and PIECE is optional. A chunk shares a line with the state after it, so that a
+// crash leaves both or neither. MARK is overwritten once the brokers have the chunk, and is not covered by the CRC.
 //
-// The checkpoint has all states as of the end of one file. A file up to that one is deleted when no piece in it waits.
+// The checkpoint holds the state of every recording as of the end of one segment. That segment and earlier ones are
+// deleted once all their chunks are sent.
 const (
 	markWaiting = '+'
 	markDone    = '-'
@@ -34,17 +36,17 @@ const (
 
 // checkpoint is the content of checkpointFile.
 type checkpoint struct {
-	Covers uint64  `json:"covers"` // the number of a segment
+	Covers uint64  `json:"covers"` // the last segment that States reflects
 	States []state `json:"states"`
 }
 
-// journal is the directory. Sealer.mu guards it.
+// journal is the on-disk queue of chunks and recording states. Sealer.mu guards it.
 type journal struct {
 	dir      string
 	segments []*segment
 	newest   uint64       // the highest number of a segment
-	covered  uint64       // by the checkpoint
-	size     atomic.Int64 // of all segments; it may be read without the lock
+	covered  uint64       // the last segment that the checkpoint covers
+	size     atomic.Int64 // total bytes in all segments; may be read without the lock
 	open     *os.File     // the last segment, while lines are added to it
 }
 
@@ -53,12 +55,12 @@ type segment struct {
 	number   uint64
 	path     string
 	size     int64
-	waiting  int  // pieces that no broker has
-	unsynced bool // its content
-	isNew    bool // its name is not synced either
+	waiting  int  // number of chunks not yet sent
+	unsynced bool // the file's content needs a sync
+	isNew    bool // its directory entry needs a sync too
 }
 
-// piece is the line of a piece that no broker has.
+// piece is the location in the journal of a chunk that has not been sent.
 type piece struct {
 	chain        *chain
 	segment      *segment
@@ -77,7 +79,7 @@ func encodeLine(st state, piece []byte) ([]byte, error) {
 
 var errDamaged = errors.New("a line in the queue of recordings is damaged")
 
-// parseLine returns the state in a line, and its piece if that still waits.
+// parseLine returns the state in a journal line, and also its chunk unless that is marked as sent.
 func parseLine(line []byte) (st state, piece []byte, err error) {
 	if len(line) <= lineHead || line[len(line)-1] != '\n' {
 		return state{}, nil, errDamaged
@@ -86,6 +88,7 @@ func parseLine(line []byte) (st state, piece []byte, err error) {
 	if !bytes.Equal(line[1:lineHead], fmt.Appendf(nil, " %08x ", crc32.ChecksumIEEE(body))) {
 		return state{}, nil, errDamaged
 	}
+
 	head, piece, _ := bytes.Cut(body, []byte{'\t'})
 	if json.Unmarshal(head, &st) != nil {
 		return state{}, nil, errDamaged
@@ -107,11 +110,13 @@ func (j *journal) append(st state, encoded []byte) (*piece, error) {
 			return nil, err
 		}
 	}
+
 	last := j.segments[len(j.segments)-1]
 	if _, err := j.open.Write(line); err != nil {
-		j.endSegment() // nothing may follow a part of a line
+		j.endSegment() // never append after a partly written line
 		return nil, errors.Join(err, os.Truncate(last.path, last.size))
 	}
+
 	p := &piece{segment: last, offset: last.size, size: int64(len(line))}
 	last.size = last.size + p.size
 	last.unsynced = true
@@ -137,7 +142,7 @@ func (j *journal) beginSegment() (err error) {
 
 func (j *journal) endSegment() {
 	if j.open != nil {
-		_ = j.open.Close() // the sync reports what was not written
+		_ = j.open.Close() // the next sync reports any write error
 		j.open = nil
 	}
 }
@@ -157,7 +162,7 @@ func (j *journal) unsynced() (paths []string) {
 	return paths
 }
 
-// takeUnsynced is unsynced for the caller that deals with a failure.
+// takeUnsynced is like unsynced, but marks the segments as synced. The caller must handle a failed sync.
 func (j *journal) takeUnsynced() []string {
 	paths := j.unsynced()
 	for _, s := range j.segments {
@@ -178,8 +183,8 @@ func syncFiles(paths []string) (all error) {
 	return all
 }
 
-// needsCheckpoint reports whether a checkpoint would let a segment be deleted. The last one counts only if the host is
-// idle, so that a checkpoint does not follow each piece.
+// needsCheckpoint reports whether a checkpoint would allow a segment to be deleted. The open segment is considered only
+// if the host is idle, to avoid writing a checkpoint after every chunk.
 func (j *journal) needsCheckpoint(isIdle bool) bool {
 	closed := j.segments
 	if j.open != nil && !isIdle {
@@ -209,7 +214,7 @@ func (j *journal) takeDone() (paths []string) {
 	return paths
 }
 
-// read returns the piece's JSON.
+// read returns the chunk's JSON.
 func (p *piece) read() ([]byte, error) {
 	f, err := os.Open(p.segment.path)
 	if err != nil {
@@ -225,7 +230,8 @@ func (p *piece) read() ([]byte, error) {
 	return encoded, err
 }
 
-// markDone keeps the next agent from sending the piece again. It may fail, since that would do no harm.
+// markDone marks the chunk as sent, so that it is not sent again after a restart. Errors are ignored, because a
+// duplicate is harmless.
 func (p *piece) markDone() {
 	if f, err := os.OpenFile(p.segment.path, os.O_WRONLY, 0); err == nil {
 		_, _ = f.WriteAt([]byte{markDone}, p.offset)

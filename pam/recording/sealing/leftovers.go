@@ -16,13 +16,13 @@ import (
 
 // How long after the end of a recording its processes may take to exit.
 const (
-	terminalWait = time.Second // for one that has a terminal, where a user may be typing
+	terminalWait = time.Second // for a process with a terminal, where a user may be typing
 	leftoverWait = 5 * time.Second
 )
 
 const terminalOutlived = "a terminal outlived the session's recorder, as with mosh or a detached tmux"
 
-// recorders are those that the sealer remembers of one session.
+// recorders holds the known recorder processes of one session.
 type recorders struct {
 	open      map[system.Process]bool // false: its recording is over
 	unchecked []*chain                // recordings whose last anchor waits for the check
@@ -31,7 +31,7 @@ type recorders struct {
 // leftover is a process that no recorder sees.
 type leftover struct {
 	system.Stat
-	oldest uint64 // the start of its oldest ancestor that is a leftover too, or its own
+	oldest uint64 // start time of its oldest leftover ancestor, or else of the process itself
 }
 
 // hasTerminal is true for the leader of a terminal's session. A job that only inherited a terminal does not count.
@@ -40,7 +40,8 @@ func (l leftover) hasTerminal() bool { return l.Terminal != 0 && l.Session == l.
 // awaitsLeftoverCheck reports whether the last anchor of a recording must wait for checkLeftovers.
 func (c *chain) awaitsLeftoverCheck() bool { return c.IsComplete && !c.isChecked && !c.Anchored.Last }
 
-// watchRunningSessions has the next tick look into the sessions of the last agent, which may have left terminals since.
+// watchRunningSessions makes the next tick check the sessions that were running when the agent started. They may have
+// left terminals behind while it was down.
 func (s *Sealer) watchRunningSessions() {
 	for _, session := range s.agent.Sessions() {
 		if session.Record != policy.RecordNone && session.Unrecorded == "" {
@@ -58,6 +59,7 @@ func (s *Sealer) checkLeftovers() (more bool) {
 	if len(bySession) == 0 {
 		return false
 	}
+
 	units := s.agent.UnitsWithSessions()
 	for _, session := range s.agent.Sessions() {
 		r := bySession[session.N]
@@ -72,6 +74,7 @@ func (s *Sealer) checkLeftovers() (more bool) {
 			}
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range bySession {
@@ -82,7 +85,7 @@ func (s *Sealer) checkLeftovers() (more bool) {
 	return len(s.withLeftovers) > 0
 }
 
-// recordersToCheck returns the recorders of the sessions that need a look, by the session's number.
+// recordersToCheck returns the recorders of each session that must be checked for leftovers, by session number.
 func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,6 +96,7 @@ func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 		}
 		return bySession[n]
 	}
+
 	for n := range s.withLeftovers {
 		of(n)
 	}
@@ -103,6 +107,7 @@ func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 			of(c.Session).unchecked = append(of(c.Session).unchecked, c)
 		}
 	}
+
 	for _, c := range s.chains {
 		if r := bySession[c.Session]; r != nil && c.Boot == s.c.BootID {
 			r.open[c.Recorder] = r.open[c.Recorder] || !c.Over
@@ -111,14 +116,15 @@ func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 	return bySession
 }
 
-// leftoversIn returns the processes of a session that descend neither from a recorder that is at work, nor from the
-// session's sshd or sudo. A login's recorder adopts its orphans, so the commands of one connection are told apart.
+// leftoversIn returns the processes of a session that descend neither from an active recorder nor from the session's
+// sshd or sudo. A login's recorder adopts its orphans, so this works for several commands on one connection.
 func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (left []leftover) {
 	for _, isOpen := range r.open {
 		if isOpen && session.Caller != "" { // sudo's recorder runs beside the command, and is the only one
 			return nil
 		}
 	}
+
 	all := system.ProcessesIn(cgroup)
 	for pid, p := range all {
 		if _, isRecorder := r.open[p.Process]; isRecorder || pid == session.Process.PID {
@@ -126,7 +132,7 @@ func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (l
 		}
 		oldest := p
 		isSeen := false
-		for range all { // pids that were reused during the look could form a circle
+		for range all { // bounded, because pids reused during the scan could form a cycle
 			parent, isInside := all[oldest.Parent]
 			isOpen, isRecorder := r.open[parent.Process]
 			if !isInside || isRecorder || parent.PID == session.Process.PID {
@@ -149,7 +155,7 @@ func (s *Sealer) handleLeftovers(session system.Session, unchecked []*chain, lef
 	defer s.mu.Unlock()
 	terminals := slices.DeleteFunc(slices.Clone(left), func(l leftover) bool { return !l.hasTerminal() })
 	for _, c := range unchecked {
-		// What is older than the recorder belongs to an earlier command, or to a PAM module.
+		// Processes older than the recorder belong to an earlier command or to a PAM module.
 		isOwn := func(l leftover) bool { return l.oldest >= c.Recorder.Start }
 		own := slices.DeleteFunc(slices.Clone(left), func(l leftover) bool { return !isOwn(l) })
 		wait := leftoverWait
@@ -165,6 +171,7 @@ func (s *Sealer) handleLeftovers(session system.Session, unchecked []*chain, lef
 			s.countLeftovers(c, own)
 		}
 	}
+
 	if len(terminals) == 0 || session.Record != policy.RecordRequired {
 		return true
 	}
@@ -174,7 +181,8 @@ func (s *Sealer) handleLeftovers(session system.Session, unchecked []*chain, lef
 	return false
 }
 
-// countLeftovers makes the last anchor of a recording show a gap. Its last piece is sealed already. The caller holds mu.
+// countLeftovers adds a gap to the recording's final anchor, since its last chunk is already sealed. The caller holds
+// mu.
 func (s *Sealer) countLeftovers(c *chain, left []leftover) {
 	what := "processes"
 	if slices.ContainsFunc(left, leftover.hasTerminal) {

@@ -7,13 +7,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// sshd can start a login past pim-record, for example by a line in an own account's authorized_keys. A login without a
-// recorder is fine while it has only processes of sshd, as for ssh -N. PAM modules run programs too, so others count
-// only after recorderWait.
+// sshd can start a login that bypasses pim-record, for example through a line in the authorized_keys of the user's own
+// account. A login needs no recorder while it has only sshd processes, as with ssh -N. PAM modules also run programs,
+// so other processes count as a bypass only after recorderWait.
 
 const bypassed = "the session is running programs, but sshd did not start a recorder"
 
-// checkLogins looks into the logins that have had no recorder, and reports whether any is left.
+// checkLogins detects logins that run programs without a recorder. It reports whether any login still needs watching.
 func (s *Sealer) checkLogins() (more bool) {
 	var watched []*session
 	s.sessions.mu.Lock()
@@ -27,12 +27,14 @@ func (s *Sealer) checkLogins() (more bool) {
 	if len(watched) == 0 {
 		return false
 	}
+
 	units := s.agent.UnitsWithSessions()
 	now := s.c.Clock.Boot()
 	for _, e := range watched {
 		login, isRunning := s.running(e.N)
 		unit, hasUnit := units[login.Stem]
 		isBusy := hasUnit && runsPrograms(unit.Child(login.Name()))
+
 		s.sessions.mu.Lock()
 		if !isBusy {
 			e.busySince = 0
@@ -46,6 +48,7 @@ func (s *Sealer) checkLogins() (more bool) {
 		e.isWatched = isRunning && !isBypassed
 		more = more || e.isWatched
 		s.sessions.mu.Unlock()
+
 		if isBypassed && login.Record == policy.RecordRequired {
 			s.agent.EndSession(login.N, bypassed)
 		}

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// load reads what the last agent left, and ends the recordings that cannot go on.
+// load reads the journal from the agent's previous run, and ends the recordings that cannot continue.
 func (s *Sealer) load() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -25,6 +25,7 @@ func (s *Sealer) load() error {
 	if err != nil {
 		return err
 	}
+
 	var saved checkpoint
 	data, err := os.ReadFile(filepath.Join(j.dir, checkpointFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -34,6 +35,7 @@ func (s *Sealer) load() error {
 	if isDamaged {
 		saved = checkpoint{}
 	}
+
 	j.covered = saved.Covers
 	j.newest = saved.Covers
 	states := map[statement.RecordingID]state{}
@@ -48,6 +50,7 @@ func (s *Sealer) load() error {
 			}
 		}
 	}
+
 	for id, st := range states {
 		if !st.Forgotten {
 			s.resume(st, waiting[id], isDamaged)
@@ -60,16 +63,18 @@ func (s *Sealer) load() error {
 	return nil
 }
 
-// loadSegment adds a file's states and pieces. It passes over a damaged line, so that the newest state counts.
+// loadSegment adds a segment's states and unsent chunks to the maps. It continues past a damaged line, so that the
+// newest intact state wins.
 func (s *Sealer) loadSegment(number uint64, name string, states map[statement.RecordingID]state,
 	waiting map[statement.RecordingID][]*piece) error {
 	j := &s.journal
-	// The last agent may not have synced it.
+	// The agent's previous run may not have synced the file.
 	seg := &segment{number: number, path: filepath.Join(j.dir, name), unsynced: true, isNew: true}
 	data, err := os.ReadFile(seg.path)
 	if err != nil {
 		return err
 	}
+
 	for line := range bytes.Lines(data) {
 		p := &piece{segment: seg, offset: seg.size, size: int64(len(line))}
 		seg.size += p.size
@@ -86,6 +91,7 @@ func (s *Sealer) loadSegment(number uint64, name string, states map[statement.Re
 			waiting[id] = append(waiting[id], p)
 		}
 	}
+
 	j.segments = append(j.segments, seg)
 	j.newest = max(j.newest, number)
 	j.size.Add(seg.size)
@@ -100,13 +106,14 @@ func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 		s.resumeForeign(c, pieces, st.Header.Host == host.Host.Name && st.Header.Deployment == host.Chain.Deployment())
 		return
 	}
+
 	s.remember(c)
 	for _, p := range pieces {
 		s.hold(c, p)
 	}
 	switch {
 	case c.Over:
-	case mayBeOld: // its next number may have been used
+	case mayBeOld: // the next chunk number may already have been used
 		c.Over = true
 		c.countGap("the host's queue of recordings was damaged")
 		s.note(c)
@@ -117,8 +124,9 @@ func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	}
 }
 
-// resumeForeign ends a recording of an earlier enrolment. Brokers take no piece by that identity, and the new one does
-// not vouch for them, so they stay on the host. Under the same name an anchor says so.
+// resumeForeign ends a recording from an earlier enrolment. The brokers accept no chunks signed by the old identity,
+// and the new identity does not vouch for them, so they stay on the host. If the host kept its name, an anchor reports
+// the gap.
 func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	for _, p := range pieces {
 		if encoded, err := p.read(); err == nil {
@@ -129,6 +137,7 @@ func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	if len(pieces) > 0 {
 		s.logRarely("moved recording chunks to the aside directory", errEnrolledAnew)
 	}
+
 	s.remember(c)
 	if !isSameHost {
 		s.forget(c)
@@ -139,7 +148,7 @@ func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	}
 	c.Signer = s.identity
 	c.Over = true
-	c.Anchored = statement.Anchor{} // the reports that waited went with the enrolment
+	c.Anchored = statement.Anchor{} // unsent reports were lost with the old enrolment
 	s.note(c)
 }
 

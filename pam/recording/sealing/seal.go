@@ -15,7 +15,7 @@ import (
 // The caller of each function in this file holds Sealer.mu.
 
 const (
-	// maxEvents leaves room in a piece for a Begin, a Gap and an End beside its events.
+	// maxEvents is the most bytes of events in a chunk. It leaves space for a Begin, a Gap and an End.
 	maxEvents = recording.MaxEvents - recording.MaxData - 8<<10
 	// maxCommand is how many bytes of a command are kept at most.
 	maxCommand = recording.MaxData - 4<<10
@@ -23,7 +23,7 @@ const (
 	maxWhy = 300
 )
 
-// recipients returns those of the policy in force; none if it has no recordings.
+// recipients returns the encryption recipients in the current policy, or nil if recording is off.
 func (s *Sealer) recipients() []policy.Recipient {
 	if r := s.c.Host.Snapshot().Chain.Current().Recordings; r != nil {
 		return r.Recipients
@@ -31,8 +31,9 @@ func (s *Sealer) recipients() []policy.Recipient {
 	return nil
 }
 
-// endIfUnwanted ends a recording if the policy has dropped recordings. Its last piece has what was taken before, for the
-// recipients of that time. Its recorder is not stopped: a required one would end its command.
+// endIfUnwanted ends a recording if the policy has turned recording off, and reports whether it did. The events
+// received so far go into a last chunk, encrypted for the previous recipients. The recorder is not stopped, because
+// that would end its command if recording was required.
 func (s *Sealer) endIfUnwanted(c *chain) bool {
 	if now := s.recipients(); now != nil {
 		c.recipients = now
@@ -48,15 +49,15 @@ func (s *Sealer) endIfUnwanted(c *chain) bool {
 	return true
 }
 
-// isFull reports whether a piece must be sealed before the event is added.
+// isFull reports whether a chunk must be sealed before the event is added.
 func (s *Sealer) isFull(c *chain, e recording.Event) bool {
 	return len(c.events) > 0 && (len(c.events)+len(e.Data) > maxEvents || s.buffered > s.limits.buffered)
 }
 
-// add takes the next event of a recording's source.
+// add buffers the next event of a recording.
 func (s *Sealer) add(c *chain, e recording.Event) {
 	if e.Kind == recording.KindGap {
-		gap, _ := recording.DetailOf[recording.Gap](e) // one that cannot be read counts too
+		gap, _ := recording.DetailOf[recording.Gap](e) // a malformed gap event still counts as a gap
 		c.countGap(describeRecorders(gap))
 		s.gapCount.Add(1)
 	}
@@ -69,7 +70,8 @@ func (s *Sealer) add(c *chain, e recording.Event) {
 	s.wake.Set()
 }
 
-// describeRecorders stands in for a recorder's own words. They are sealed with the rest, and stay out of the record.
+// describeRecorders describes a gap that a recorder reported. The recorder's own text is encrypted with the recording
+// and kept out of the audit log.
 func describeRecorders(gap recording.Gap) string {
 	if gap.Bytes == 0 {
 		return "part of the session could not be recorded, such as sudo's terminal; pim-ssh audit play shows which part"
@@ -90,7 +92,8 @@ func (c *chain) hasNews() bool {
 	return !c.Over && (len(c.events) > 0 || c.Lost != nil || (c.Header.Number == 0 && c.begin != nil))
 }
 
-// seal writes a recording's events as its next piece. If that fails, they stay. end is nil except for the last piece.
+// seal encrypts and signs a recording's buffered events and writes them as its next chunk. On failure they stay
+// buffered. end is nil except for the last chunk.
 func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	var events []byte
 	if c.Header.Number == 0 && c.begin != nil {
@@ -103,6 +106,7 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	if end != nil {
 		events = end.Append(events)
 	}
+
 	if now := s.recipients(); now != nil {
 		c.recipients = now
 	}
@@ -135,6 +139,7 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	if err != nil {
 		return err
 	}
+
 	p, err := s.journal.append(next, encoded)
 	if storage.IsFull(err) {
 		return errDiskFull
@@ -142,6 +147,7 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	if err != nil {
 		return fmt.Errorf("cannot write to the queue of recordings: %w", err)
 	}
+
 	c.state = next
 	c.begin = nil
 	s.dropEvents(c, c.taken)
@@ -150,7 +156,7 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	return nil
 }
 
-// beginEvent shortens the command until the event fits.
+// beginEvent returns the event for b, with the command shortened until the event fits.
 func beginEvent(b recording.Begin) recording.Event {
 	b.Terminal = text.Shorten(b.Terminal, 64)
 	b.Transfer = text.Shorten(b.Transfer, 64)
@@ -162,7 +168,7 @@ func beginEvent(b recording.Begin) recording.Event {
 	}
 }
 
-// hold counts a piece as waiting. It is shipped after the next sync.
+// hold queues a chunk to be sent after the next sync.
 func (s *Sealer) hold(c *chain, p *piece) {
 	p.chain = c
 	c.unshipped++
@@ -172,7 +178,7 @@ func (s *Sealer) hold(c *chain, p *piece) {
 	s.wake.Set()
 }
 
-// dropEvents empties the buffer. The recording goes on after that many events of its source.
+// dropEvents empties the buffer, and sets the recording's position in its source to have events.
 func (s *Sealer) dropEvents(c *chain, have uint64) {
 	s.buffered -= len(c.events)
 	c.events = nil
@@ -181,14 +187,14 @@ func (s *Sealer) dropEvents(c *chain, have uint64) {
 	c.taken = have
 }
 
-// leaveOut makes a gap of the events that are in no piece yet. It continues the gap before, if no piece came between.
+// leaveOut drops the buffered events and notes a gap. It extends the previous gap if no chunk was sealed in between.
 func (s *Sealer) leaveOut(c *chain, why error) {
 	gap := recording.Gap{Bytes: c.dataSize, Why: text.Shorten(text.Printable(why.Error()), maxWhy)}
 	s.dropEvents(c, c.taken)
 	s.addGap(c, gap)
 }
 
-// addGap puts a gap before the events that are in no piece yet.
+// addGap inserts a gap before the buffered events.
 func (s *Sealer) addGap(c *chain, gap recording.Gap) {
 	isNew := c.Lost == nil
 	if isNew {
@@ -209,7 +215,7 @@ func (s *Sealer) addGap(c *chain, gap recording.Gap) {
 	s.wake.Set()
 }
 
-// flush seals a recording's events, or leaves them out and returns why.
+// flush seals a recording's buffered events. If that fails, it replaces them with a gap and returns the error.
 func (s *Sealer) flush(c *chain) error {
 	err := s.seal(c, nil)
 	if err != nil && (len(c.events) > 0 || c.Lost == nil) {
@@ -218,7 +224,7 @@ func (s *Sealer) flush(c *chain) error {
 	return err
 }
 
-// finish ends a recording, with a last piece if there is room for one. It returns why something was left out.
+// finish ends a recording, with a last chunk if there is space. It returns an error if anything had to be dropped.
 func (s *Sealer) finish(c *chain, end recording.Event) error {
 	if len(end.Data) > maxEnd {
 		end = recording.NewEvent(end.At, recording.End{Why: "the recorder's last event was too long"})
@@ -240,13 +246,13 @@ func (s *Sealer) finish(c *chain, end recording.Event) error {
 // maxEnd is the largest End that is kept, in bytes.
 const maxEnd = 2 << 10
 
-// abort ends a recording whose source has not ended it. The gap, if there is one, follows all that was taken.
+// abort ends a recording whose source sent no End. If isGap is set, a gap follows the events received so far.
 func (s *Sealer) abort(c *chain, why string, isGap bool) {
 	if isGap {
 		if len(c.events) > 0 {
-			_ = s.flush(c) // then the gap is longer
+			_ = s.flush(c) // on failure, the events become part of the gap
 		}
 		s.addGap(c, recording.Gap{Why: why})
 	}
-	_ = s.finish(c, recording.NewEvent(c.lastAt(), recording.End{Why: why})) // it counts its own gap
+	_ = s.finish(c, recording.NewEvent(c.lastAt(), recording.End{Why: why})) // finish notes a gap itself if it fails
 }

@@ -21,13 +21,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Host is the host in whose name pieces are signed.
+// Host provides the policy, name and grants of the host that signs the chunks.
 type Host interface {
 	Snapshot() ledger.Snapshot
 	Lookup(broker.Stem) (g ledger.Grant, known bool)
 }
 
-// Agent knows the sessions.
+// Agent looks up and ends sessions.
 type Agent interface {
 	SessionOf(*system.Peer) (system.Session, error)
 	Sessions() []system.Session
@@ -35,13 +35,13 @@ type Agent interface {
 	EndSession(n uint64, why string)
 }
 
-// Reports takes anchors.
+// Reports queues anchors, which are reports of a recording's newest hash, for the audit log.
 type Reports interface {
 	// SaveIfRoom returns how many of the reports are on disk. The others may be offered again.
 	SaveIfRoom([]statement.Report) (int, error)
 }
 
-// Config is the machine as a Sealer sees it.
+// Config holds a Sealer's dependencies.
 type Config struct {
 	Host     Host
 	Identity crypto.Signer
@@ -52,7 +52,8 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Sealer turns what is recorded on this host into pieces and anchors. It is safe for concurrent use.
+// Sealer turns this host's recordings into encrypted, signed chunks, and reports their hashes (anchors) to the audit
+// log. It is safe for concurrent use.
 type Sealer struct {
 	c        Config
 	limits   limits
@@ -60,12 +61,12 @@ type Sealer struct {
 	identity statement.Key
 	logged   *clock.Throttle
 	agent    Agent   // set before loaded is closed
-	reports  Reports // the same
+	reports  Reports // set before loaded is closed
 
-	loaded   chan struct{} // closed when what the last agent left has been read
+	loaded   chan struct{} // closed once the journal has been read at startup
 	wake     clock.Event   // there is work for a tick
-	newLogs  clock.Event   // there is a log of break-glass to follow
-	newReady clock.Event   // there is a piece to ship
+	newLogs  clock.Event   // there is a break-glass log to follow
+	newReady clock.Event   // there is a chunk to send
 	broken   atomic.Pointer[error]
 	sessions sessions
 
@@ -73,18 +74,18 @@ type Sealer struct {
 
 	sealedCount, gapCount, refusedCount atomic.Uint64 // since the agent started
 
-	// mu guards the rest, and every chain. It is held while a piece is sealed and written, never during a sync, and
-	// never by a caller from the agent.
+	// mu guards the fields below and every chain. It is held while a chunk is sealed and written, but never during a
+	// sync or by a call from the agent.
 	mu       sync.Mutex
 	journal  journal
 	chains   map[statement.RecordingID]*chain
 	bySource map[string]*chain
 	buffered int      // bytes of events in all chains
-	unsynced []*piece // in order
-	turns    []*chain // those with pieces that are ready, in the order in which they ship one
+	unsynced []*piece // chunks waiting for a sync, oldest first
+	turns    []*chain // recordings with chunks ready to send, in round-robin order
 
 	// Only ticks use these.
-	keepUntil   time.Duration // boottime until which recorders may still return to a recording that is over
+	keepUntil   time.Duration // boottime until which finished recordings are kept for reconnecting recorders
 	anchorsFrom time.Duration // boottime before which no anchor is tried, after an error
 	syncFailed  bool
 
@@ -107,10 +108,10 @@ func New(c Config) (*Sealer, error) {
 		chains: map[statement.RecordingID]*chain{}, bySource: map[string]*chain{}, withLeftovers: map[uint64]bool{}}, nil
 }
 
-// piecesDir is the journal's directory in the spool. It stays when the host enrols anew.
+// piecesDir is the journal's directory within the state directory. It is kept when the host enrols again.
 const piecesDir = "pieces"
 
-// tickPause is the time between two pieces of a recording, and between two syncs.
+// tickPause is the time between two chunks of a recording, and between two syncs.
 const tickPause = 2 * time.Second
 
 // Run serves recorders until ctx ends. Then it seals what they have sent. While nothing
@@ -120,10 +121,11 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 	s.reports = reports
 	socket := s.c.Socket
 	err := s.load()
-	if err != nil { // without the states, a piece could get a number that was used
+	if err != nil { // without the saved states, a chunk number could be used twice
 		s.c.Log.Error("cannot read the queue of recordings; sessions are not recorded until pim-hostd restarts", "error", err)
 		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its queue of recordings when it started: %w", err)))
 	}
+
 	s.watchRunningSessions()
 	close(s.loaded)
 	if err != nil {
@@ -132,6 +134,7 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 		}
 		return
 	}
+
 	var tasks sync.WaitGroup
 	if socket != nil {
 		tasks.Go(func() { s.serve(ctx, socket) })
@@ -151,10 +154,12 @@ func (s *Sealer) repeat(ctx context.Context, wake clock.Event, step func() (more
 	}
 }
 
-// tick seals what is due, syncs, and then lets pieces and anchors go. It reports whether something is left to do later.
+// tick seals the events that are due, syncs the journal, and then releases chunks and anchors for sending. It reports
+// whether another tick is needed.
 func (s *Sealer) tick() (more bool) {
 	more = s.checkLogins()
 	more = s.checkLeftovers() || more
+
 	s.mu.Lock()
 	more = s.checkSessions() || more
 	for _, c := range s.chains {
@@ -163,6 +168,7 @@ func (s *Sealer) tick() (more bool) {
 	anchors := s.dueAnchors()
 	isIdle := len(s.unsynced) == 0
 	s.mu.Unlock()
+
 	if err := s.sync(); err != nil {
 		s.logRarely("cannot sync recordings to disk; they are not sent until that succeeds", err)
 		return true
@@ -178,7 +184,7 @@ func (s *Sealer) advance(c *chain) (more bool) {
 	}
 	if c.hasNews() {
 		if c.Header.Number == 0 && s.c.Clock.Boot()-c.since < tickPause/2 {
-			return true // a short run is one piece
+			return true // wait, so that a short command needs only one chunk
 		}
 		s.flushStream(c)
 	}
@@ -188,20 +194,22 @@ func (s *Sealer) advance(c *chain) (more bool) {
 	return !c.Over && (c.stream == nil || c.Lost != nil)
 }
 
-// sync returns when all that was written is on disk, and makes its pieces ready to ship.
+// sync syncs the journal to disk, and marks the synced chunks as ready to send.
 func (s *Sealer) sync() error {
 	s.mu.Lock()
 	paths := s.journal.takeUnsynced()
 	pieces := s.unsynced
 	s.mu.Unlock()
+
 	err := syncFiles(paths)
-	if s.syncFailed { // a second sync succeeds although the lines are lost, so the states are written anew
+	if s.syncFailed { // a retried fsync can succeed although the data was lost, so rewrite the states
 		err = s.checkpoint()
 	}
 	s.syncFailed = err != nil
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unsynced = append([]*piece(nil), s.unsynced[len(pieces):]...)
@@ -224,19 +232,21 @@ func (s *Sealer) checkpoint() error {
 	}
 	paths := s.journal.takeUnsynced()
 	s.mu.Unlock()
+
 	failed := syncFiles(paths)
 	if err := s.journal.writeCheckpoint(all); err != nil {
 		s.syncFailed = s.syncFailed || failed != nil
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.journal.covered = all.Covers
 	return nil
 }
 
-// tidy forgets the recordings and deletes the files of which brokers have everything. It reports whether something is
-// left to do that no event will announce.
+// tidy forgets the recordings and deletes the segments that the brokers have received in full. It reports whether
+// another tick is needed for work that would not otherwise wake the sealer.
 func (s *Sealer) tidy(isIdle bool) (more bool) {
 	s.mu.Lock()
 	isRemoved := s.c.Host.Snapshot().Removed != nil
@@ -254,11 +264,13 @@ func (s *Sealer) tidy(isIdle bool) (more bool) {
 	}
 	needed := s.journal.needsCheckpoint(isIdle && !more)
 	s.mu.Unlock()
+
 	if needed {
 		if err := s.checkpoint(); err != nil {
 			s.logRarely("cannot save the state of recordings; keeping their files", err)
 		}
 	}
+
 	s.mu.Lock()
 	done := s.journal.takeDone()
 	more = more || s.journal.needsCheckpoint(true)
@@ -276,7 +288,7 @@ func (s *Sealer) stop() {
 	s.mu.Lock()
 	for _, c := range s.chains {
 		if c.Log == "" && c.hasNews() {
-			_ = s.seal(c, nil) // its recorder still has what was not acknowledged
+			_ = s.seal(c, nil) // on failure, the recorder still has the unacknowledged events
 		}
 	}
 	s.journal.endSegment()
@@ -292,16 +304,16 @@ func (s *Sealer) logRarely(message string, err error) {
 	}
 }
 
-// Stats are the figures of a Sealer, for metrics.
+// Stats holds a Sealer's metrics.
 type Stats struct {
 	Streams      int64   // recorders that are connected
-	WaitingBytes int64   // of pieces that no broker has
-	Used         float64 // of the fullest limit, from 0 to 1
+	WaitingBytes int64   // size of the chunks not yet sent
+	Used         float64 // usage of the limit that is closest to full, from 0 to 1
 
 	Sealed, Refused, Gaps uint64 // since the agent started
 }
 
-// Stats returns the present figures.
+// Stats returns the current metrics.
 func (s *Sealer) Stats() Stats {
 	waiting := s.spooled.used()
 	return Stats{Streams: s.streams.used(), WaitingBytes: waiting,

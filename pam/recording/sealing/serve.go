@@ -19,7 +19,7 @@ import (
 
 const (
 	helloWait = 5 * time.Second // for a recorder's first message
-	// pendingWait is how long a recorder's events wait until sudo has told the agent as whom it runs.
+	// pendingWait is how long a recorder's events wait for sudo to tell the agent its target account.
 	pendingWait = 900 * time.Millisecond
 )
 
@@ -35,13 +35,14 @@ type stream struct {
 	news    clock.Event // there is something to tell the recorder
 
 	// Sealer.mu guards these.
-	chain   *chain // nil while the policy has no recordings
-	skipped uint64 // then: how many events were dealt with
-	stopped error  // why no more is taken
+	chain   *chain // nil while the policy has recording turned off
+	skipped uint64 // events to acknowledge while chain is nil
+	stopped error  // why the agent accepts no more events
 }
 
-// serve takes connections until ctx ends, and returns when their events are taken. It looks who connects before it reads
-// a byte. It never pauses for strangers: any account could then fill the queue in which recorders wait.
+// serve accepts connections until ctx ends, and returns once their events are received. It identifies each peer before
+// reading from it. It never pauses for unknown peers, because any account could then fill the backlog in which
+// recorders wait.
 func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	var streams sync.WaitGroup
@@ -56,6 +57,7 @@ func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
 			s.c.Clock.Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
+
 		st := s.admit(conn)
 		if st == nil {
 			_ = conn.Close()
@@ -81,6 +83,7 @@ func (s *Sealer) admit(conn *net.UnixConn) *stream {
 	if s.identify(st) != nil || st.session.Record == policy.RecordNone {
 		return nil
 	}
+
 	s.withSession(st.session, func(e *session) {
 		grant := st.session.AllowedBy().Grant()
 		if e.streams >= sessionStreams || !s.streams.fits(grant, 1, s.limits.streams) || !e.starts.AllowN(s.bootTime(), 1) {
@@ -119,6 +122,7 @@ func (s *Sealer) release(ctx context.Context, st *stream) {
 	_ = st.conn.Close()
 	s.streams.add(st.session.AllowedBy().Grant(), -1)
 	s.withSession(st.session, func(e *session) { e.streams-- })
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := st.chain; c != nil && c.stream == st {
@@ -130,8 +134,8 @@ func (s *Sealer) release(ctx context.Context, st *stream) {
 	}
 }
 
-// receive takes a recorder's events until it leaves. When ctx ends it still takes what was sent, because a recorder may
-// have exited since.
+// receive reads a recorder's events until it disconnects. When ctx ends, it still reads the events already sent,
+// because the recorder may have exited and cannot resend them.
 func (s *Sealer) receive(ctx context.Context, st *stream) {
 	defer context.AfterFunc(ctx, func() { _ = st.conn.CloseRead() })()
 	var err error
@@ -140,13 +144,14 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		if errors.Is(err, protocol.ErrUnrecorded) {
 			s.withSession(st.session, func(e *session) {
 				e.missed = err.Error()
-				e.isHeard = e.isHeard || st.session.Record != policy.RecordRequired // or it would get a second gap
+				e.isHeard = e.isHeard || st.session.Record != policy.RecordRequired // avoids a second gap for this login
 			})
 			s.wake.Set()
 		}
 		return
 	}
 	_ = st.conn.SetReadDeadline(time.Time{})
+
 	have, err := s.attach(st)
 	if err != nil {
 		s.withSession(st.session, func(e *session) { e.missed = err.Error() })
@@ -154,12 +159,14 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		_ = st.in.Stop(err.Error())
 		return
 	}
+
 	_ = st.in.Accept(have) // a recorder that has left may still have sent events
 	done := make(chan struct{})
 	var answers sync.WaitGroup
 	answers.Go(func() { s.answer(st, have, done) })
 	defer answers.Wait()
 	defer close(done)
+
 	s.awaitAccount(ctx, st)
 	for {
 		e, err := st.in.Next()
@@ -172,8 +179,8 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 	}
 }
 
-// answer tells the recorder how many events are dealt with, or why no more are. It has a goroutine of its own, so that a
-// recorder that does not read holds up nobody else.
+// answer sends acknowledgements to the recorder, or the reason why it was stopped. It runs in its own goroutine, so
+// that a recorder that does not read blocks nothing else.
 func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 	for isLast := false; !isLast; {
 		select {
@@ -181,6 +188,7 @@ func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 		case <-done:
 			isLast = true
 		}
+
 		s.mu.Lock()
 		have := st.skipped
 		stopped := st.stopped
@@ -188,6 +196,7 @@ func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 			have = st.chain.Have
 		}
 		s.mu.Unlock()
+
 		_ = st.conn.SetWriteDeadline(time.Now().Add(time.Second))
 		if stopped != nil {
 			_ = st.in.Stop(stopped.Error())
@@ -201,13 +210,14 @@ func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 	}
 }
 
-// attach finds or begins the recording of a recorder, and returns how many of its events are dealt with.
+// attach finds or starts the recording of a recorder, and returns the number of events to acknowledge.
 func (s *Sealer) attach(st *stream) (have uint64, err error) {
 	var header recording.Header
 	s.withSession(st.session, func(e *session) {
 		header = e.header()
 		e.isHeard = true
 	})
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	hello := st.in.Hello
@@ -224,10 +234,11 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 	case c.Recorder != st.process:
 		return 0, errors.New("another process tried to use the id of a recording")
 	}
+
 	if c.stream != nil {
 		c.stream.stop(errors.New("the recorder has reconnected"))
 	}
-	s.dropEvents(c, c.Have) // the recorder sends them again
+	s.dropEvents(c, c.Have) // the recorder resends unacknowledged events
 	c.connect(st)
 	if hello.Acked > c.Have {
 		s.dropEvents(c, hello.Acked)
@@ -240,13 +251,13 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 func (c *chain) connect(st *stream) {
 	c.stream, st.chain = st, c
 	if c.Header.Number == 0 {
-		c.begin = new(st.in.Hello.Begin) // a pointer into the stream would keep its buffers
+		c.begin = new(st.in.Hello.Begin) // copy, since a pointer into the stream would keep its buffers alive
 	}
 }
 
 func (st *stream) source() string { return st.session.Name() + " " + string(st.in.Hello.ID) }
 
-// begin begins a recording after the first events of a recorder. The caller holds mu.
+// begin starts a recording that omits the recorder's first skipped events. The caller holds mu.
 func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) error {
 	st.chain = nil
 	st.skipped = skipped
@@ -259,6 +270,7 @@ func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) erro
 	if !s.recordings.fits(header.Grant, 1, s.limits.recordings) {
 		return errSpoolFull
 	}
+
 	header.Began = max(header.Began, statement.TimeOf(s.c.Clock.Wall().Add(-time.Duration(st.in.Hello.Age)*time.Millisecond)))
 	c := s.newChain(state{Header: header, Source: st.source(), Have: skipped, Session: st.session.N, Recorder: st.process})
 	c.connect(st)
@@ -268,7 +280,7 @@ func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) erro
 	return nil
 }
 
-// awaitAccount waits until it is known as whom sudo runs. Its recorder may be quicker than that message.
+// awaitAccount waits until sudo's target account is known. The recorder may connect before sudo has told the agent.
 func (s *Sealer) awaitAccount(ctx context.Context, st *stream) {
 	if !st.session.IsPending() {
 		return
@@ -278,6 +290,7 @@ func (s *Sealer) awaitAccount(ctx context.Context, st *stream) {
 	case <-ctx.Done():
 	case <-s.c.Clock.After(pendingWait):
 	}
+
 	var header recording.Header
 	s.withSession(st.session, func(e *session) { header = e.header() })
 	s.mu.Lock()
@@ -297,13 +310,15 @@ func (s *Sealer) take(st *stream, e recording.Event) bool {
 	if c := st.chain; c != nil && !s.endIfUnwanted(c) && e.Kind != recording.KindEnd && s.isFull(c, e) {
 		s.flushStream(c)
 	}
-	if st.chain == nil && s.recipients() != nil { // the policy records again
+
+	if st.chain == nil && s.recipients() != nil { // the policy has turned recording back on
 		var header recording.Header
 		s.withSession(st.session, func(e *session) { header = e.header() })
 		if err := s.begin(st, header, st.skipped); err != nil {
 			st.stop(err)
 		}
 	}
+
 	c := st.chain
 	switch {
 	case st.stopped != nil:
@@ -330,8 +345,8 @@ func (st *stream) stop(why error) {
 	st.news.Set()
 }
 
-// flushStream seals a recorder's events and acknowledges them. What does not fit is a gap, or the end of a required
-// recording. The caller holds mu.
+// flushStream seals a recorder's events and acknowledges them. If they cannot be stored, they become a gap, and a
+// session that requires recording is ended. The caller holds mu.
 func (s *Sealer) flushStream(c *chain) {
 	if err := s.flush(c); err != nil && s.endIfRequired(c, err) {
 		s.abort(c, "it cannot be recorded: "+err.Error(), false)

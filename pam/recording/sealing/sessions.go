@@ -14,18 +14,19 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// What one session may send. Every process in it can connect, so a recorder's own budget is not relied on.
+// Limits for one session. Any process in the session can connect, so the agent does not rely on the recorder's own rate
+// limit.
 const (
 	sessionBurst   = 4 * protocol.Burst // bytes
 	sessionRate    = 8 * protocol.Rate  // bytes a second; beyond that the agent reads more slowly
-	eventCost      = 64                 // bytes that each event counts more
-	sessionStreams = 64                 // at once
+	eventCost      = 64                 // bytes of overhead charged for each event
+	sessionStreams = 64                 // simultaneous connections
 	startBurst     = 256                // connections
 	startRate      = 25                 // connections a second
 )
 
 const (
-	// recorderWait is how long after the start of a sudo run its recorder may come.
+	// recorderWait is how long the recorder of a sudo run has to connect.
 	recorderWait = 10 * time.Second
 	// sessionMemory is how long a session without a recorder is remembered. Its budgets are full again by then.
 	sessionMemory = 2 * time.Minute
@@ -33,7 +34,7 @@ const (
 	refusalPause = time.Minute
 )
 
-// sessions are the recorded sessions that were lately opened or heard.
+// sessions tracks the recorded sessions that recently opened or had a recorder connected.
 type sessions struct {
 	mu       sync.Mutex // guards byNumber and each session; it is locked after Sealer.mu, and never held during a write
 	byNumber map[uint64]*session
@@ -46,12 +47,12 @@ type session struct {
 	streams        int
 	usedAt         time.Duration // boottime
 
-	isHeard   bool          // a recorder came
-	awaitedBy time.Duration // boottime until which one may come; 0: none need
+	isHeard   bool          // a recorder has connected
+	awaitedBy time.Duration // boottime by which a recorder must connect; 0 if none is expected
 	isWatched bool          // a login that has had no recorder yet
-	busySince time.Duration // boottime since which it runs a program; 0: it runs none
-	missed    string        // why something of it is not recorded, until there is an anchor for that
-	missedAt  time.Duration // boottime of the last such anchor
+	busySince time.Duration // boottime since which the login has run a program; 0 if it runs none
+	missed    string        // why part of the session was not recorded; cleared once it is reported
+	missedAt  time.Duration // boottime at which missed was last reported
 }
 
 // withSession calls use with a session's entry, under the lock.
@@ -74,8 +75,8 @@ func (s *Sealer) withSession(of system.Session, use func(*session)) {
 	use(e)
 }
 
-// header begins the header of a session's recordings. They belong to the grant that allowed the session, whichever grant's
-// unit it runs in.
+// header returns the initial header for a session's recordings. They belong to the grant that allowed the session, even
+// if it runs in another grant's unit.
 func (e *session) header() recording.Header {
 	return recording.Header{Grant: e.AllowedBy().Grant(), Session: e.Name(), Service: e.Service,
 		Account: cmp.Or(e.Account, e.Caller, "root"), Began: e.Opened}
@@ -99,7 +100,7 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 	s.wake.Set()
 }
 
-// Missed notes a session that ran already when the policy began to record it. It does not wait.
+// Missed notes a session that was already running when the policy turned recording on. It does not block.
 func (s *Sealer) Missed(running system.Session) {
 	s.withSession(running, func(e *session) {
 		e.missed = cmp.Or(running.Unrecorded, "the session started before the policy turned recording on")
@@ -107,8 +108,8 @@ func (s *Sealer) Missed(running system.Session) {
 	s.wake.Set()
 }
 
-// checkSessions makes a recording without pieces for each session that lacks one, and reports whether it needs another
-// tick. The caller holds mu.
+// checkSessions creates an empty recording with a gap for each session that should have been recorded but was not. It
+// reports whether another tick is needed. The caller holds mu.
 func (s *Sealer) checkSessions() (more bool) {
 	var missed []state
 	now := s.c.Clock.Boot()
@@ -132,6 +133,7 @@ func (s *Sealer) checkSessions() (more bool) {
 		}
 	}
 	s.sessions.mu.Unlock()
+
 	for _, st := range missed {
 		s.gapCount.Add(1)
 		if s.mayReportMissed(st.Header.Grant) {
@@ -141,7 +143,8 @@ func (s *Sealer) checkSessions() (more bool) {
 	return more
 }
 
-// mayReportMissed leaves such anchors room beyond the limit, because the limit may be their cause.
+// mayReportMissed reports whether there is capacity to report an unrecorded session. It allows a quarter more than the
+// limit on recordings, because that limit may be why the session was not recorded.
 func (s *Sealer) mayReportMissed(grant broker.GrantID) bool {
 	return s.recordings.fits(grant, 1, s.limits.recordings+s.limits.recordings/4)
 }

@@ -13,17 +13,17 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// Recordings take turns, one piece each, so that a backlog of one does not delay what is typed in another.
+// Recordings take turns sending one chunk each, so that one recording's backlog does not delay the others.
 const (
-	maxAtOnce      = 6 // pieces on their way, of 8 that a broker takes; after a failure it is one, because the line may be slow
+	maxAtOnce      = 6 // chunks in flight (a broker accepts 8); only one after a failure, as the network may be slow
 	firstShipPause = 300 * time.Millisecond
 	maxShipPause   = 5 * time.Second
 )
 
 type putFunc = func(ctx context.Context, piece []byte) error
 
-// Ship sends the pieces that wait, and each new one, until ctx ends. One goroutine calls it at a time. put
-// returns nil once brokers have a piece on their disks, and an error of kind Invalid if they never will.
+// Ship sends queued and new chunks until ctx ends. Only one goroutine may call it at a time. put must return nil once
+// the brokers have the chunk on disk, and an error of kind Invalid if they will never accept it.
 func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 	pauses := backoff.Pauses{First: firstShipPause, Max: maxShipPause}
 	for width := 1; ctx.Err() == nil; {
@@ -38,6 +38,7 @@ func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 			pauses.Reset()
 			continue
 		}
+
 		if ctx.Err() == nil && !s.logged.Recently("ship", clock.LogPause) {
 			s.c.Log.Warn("cannot send recordings; they stay queued on disk", "error", err)
 		}
@@ -46,7 +47,7 @@ func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 	}
 }
 
-// nextPieces returns the first piece of each recording whose turn it is.
+// nextPieces returns the first unsent chunk of each recording whose turn it is.
 func (s *Sealer) nextPieces(most int) (pieces []*piece) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +57,7 @@ func (s *Sealer) nextPieces(most int) (pieces []*piece) {
 	return pieces
 }
 
-// shipAll sends what nextPieces returned, and returns why some of it still waits.
+// shipAll sends the chunks from nextPieces concurrently. It returns an error if any must be retried.
 func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (failed error) {
 	lost := make([]error, len(pieces))
 	errs := make([]error, len(pieces))
@@ -65,6 +66,7 @@ func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (fai
 		sending.Go(func() { lost[i], errs[i] = s.ship(ctx, p, put) })
 	}
 	sending.Wait()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.turns = s.turns[len(pieces):]
@@ -83,7 +85,7 @@ func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (fai
 	return failed
 }
 
-// ship sends one piece. It returns why brokers will never have it, or else why they do not have it yet.
+// ship sends one chunk. It returns a permanent failure as lost and a temporary failure as err.
 func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err error) {
 	encoded, err := p.read()
 	if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
@@ -92,6 +94,7 @@ func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err err
 	if err != nil {
 		return nil, err
 	}
+
 	switch err = put(ctx, encoded); {
 	case err == nil:
 		return nil, nil
@@ -103,7 +106,7 @@ func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err err
 	return nil, err
 }
 
-// shipped gives up the room of a piece. The caller holds mu.
+// shipped removes a delivered or lost chunk from the queue. The caller holds mu.
 func (s *Sealer) shipped(p *piece, lost error) {
 	c := p.chain
 	if lost != nil {

@@ -11,10 +11,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// state is what the next agent must know of a recording. It holds nothing that was recorded.
+// state is the part of a recording that is saved across agent restarts. It holds no recorded data.
 type state struct {
-	Header recording.Header `json:"header"`          // of the newest piece; before the first, its Number is 0
-	Newest statement.Hash   `json:"newest,omitzero"` // of that header, as it was signed
+	Header recording.Header `json:"header"`          // the newest chunk's header; Number is 0 before the first
+	Newest statement.Hash   `json:"newest,omitzero"` // hash of that header, as it was signed
 	Signer statement.Key    `json:"signer"`          // the host's identity when the recording began
 
 	Source   string         `json:"source,omitzero"` // where its events come from; none for a session without a recorder
@@ -25,11 +25,11 @@ type state struct {
 	Log      string         `json:"log,omitzero"`     // break-glass: the directory of sudo's log
 	Entries  []uint64       `json:"entries,omitzero"` // break-glass: its session, while that is open; hosts up to 0.4.0 list several
 
-	At     int64          `json:"at,omitzero"`   // the milliseconds of the last event
-	Lost   *recording.Gap `json:"lost,omitzero"` // what was left out since the newest piece
+	At     int64          `json:"at,omitzero"`   // time of the last event, in milliseconds
+	Lost   *recording.Gap `json:"lost,omitzero"` // data dropped since the newest chunk
 	LostAt int64          `json:"lost_at,omitzero"`
 	Gaps   uint64         `json:"gaps,omitzero"`
-	Why    string         `json:"why,omitzero"` // of the newest gap
+	Why    string         `json:"why,omitzero"` // the reason for the newest gap
 	Over   bool           `json:"over,omitzero"`
 
 	IsComplete bool             `json:"complete,omitzero"` // its recorder sent an End
@@ -37,23 +37,23 @@ type state struct {
 	Forgotten  bool             `json:"forgotten,omitzero"`
 }
 
-// chain is a recording of which something is still to be sealed, shipped or anchored. Sealer.mu guards it.
+// chain is a recording that still has events to seal, chunks to send or a hash to report. Sealer.mu guards it.
 type chain struct {
 	state
 
-	begin      *recording.Begin   // for the first piece; it may be large, so it goes with that
-	recipients []policy.Recipient // the last that the policy named
-	events     []byte             // encoded, and in no piece yet
-	dataSize   uint64             // the bytes that were recorded in them
-	taken      uint64             // Have, and the source's events in events
+	begin      *recording.Begin   // may be large, so it is cleared once the first chunk is sealed
+	recipients []policy.Recipient // from the most recent policy that listed any
+	events     []byte             // encoded events that are not sealed yet
+	dataSize   uint64             // bytes of recorded data in events
+	taken      uint64             // Have plus the number of buffered events
 	since      time.Duration      // boottime at which it began, or this agent took it over
 	stream     *stream            // nil while no recorder is connected
-	anchorAt   time.Duration      // boottime from which it gets an anchor, if it has grown
+	anchorAt   time.Duration      // boottime at which the next anchor is due, if the recording has grown
 	endedAt    time.Duration      // boottime at which this agent took its End
-	isChecked  bool               // for processes that outlived its recorder
+	isChecked  bool               // the check for processes that outlived the recorder is done
 
-	unshipped int      // pieces that no broker has
-	ready     []*piece // those of them that are synced, in order
+	unshipped int      // number of chunks not yet sent
+	ready     []*piece // the unsent chunks that are synced, oldest first
 }
 
 func (c *chain) id() statement.RecordingID { return c.Header.Recording }
@@ -62,7 +62,7 @@ func (c *chain) anchor() statement.Anchor {
 	return statement.Anchor{ID: c.id(), Pieces: c.Header.Number, Newest: c.Newest, Last: c.Over, Gaps: c.Gaps}
 }
 
-// lastAt is the time of the last event, which the agent's own events get.
+// lastAt returns the time of the last event. Events that the agent adds itself use this time.
 func (c *chain) lastAt() time.Duration { return time.Duration(c.At) * time.Millisecond }
 
 // countGap makes the next anchor show one more gap.
@@ -71,10 +71,11 @@ func (c *chain) countGap(why string) {
 	c.Why = why
 }
 
-// maxGaps is below what an anchor may count: a hostile recorder can send gaps without end.
+// maxGaps keeps the gap count within what an anchor allows, since a hostile recorder can send any number of gaps.
 const maxGaps = 1_000_000
 
-// newChain begins a recording. The agent chooses its id, so that no recorder can make it sign a number twice.
+// newChain starts a recording. The agent chooses the id, so that a recorder cannot make it sign two chunks with the
+// same id and number.
 func (s *Sealer) newChain(from state) *chain {
 	host := s.c.Host.Snapshot()
 	now := s.c.Clock.Boot()
@@ -98,7 +99,7 @@ func (s *Sealer) remember(c *chain) {
 	}
 }
 
-// forget drops a recording of which brokers have everything.
+// forget drops a recording that the brokers have received in full.
 func (s *Sealer) forget(c *chain) {
 	c.Forgotten = true
 	s.note(c)
@@ -109,7 +110,8 @@ func (s *Sealer) forget(c *chain) {
 	}
 }
 
-// note writes a recording's state if there is room. Without it the next agent may repeat an anchor, or show a gap.
+// note saves a recording's state if there is disk space. If it is not saved, a restarted agent may repeat an anchor or
+// report a gap.
 func (s *Sealer) note(c *chain) {
 	if s.checkDisk(true) == nil && s.journal.size.Load() < 3*s.limits.spool {
 		if _, err := s.journal.append(c.state, nil); err != nil {

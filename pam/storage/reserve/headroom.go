@@ -15,7 +15,7 @@ import (
 const (
 	headroomBytes  = 4 << 20
 	headroomInodes = 512
-	// What is made free for one task. Opening a grant takes about 10 blocks and 16 inodes.
+	// The blocks and inodes to keep free for one task. Opening a grant takes about 10 blocks and 16 inodes.
 	taskBlocks, taskInodes = 32, 32
 )
 
@@ -28,14 +28,14 @@ type Headroom struct {
 
 	mu     sync.Mutex // guards the fields below and the files
 	inodes int        // how many empty files exist; they are numbered from 0
-	tasks  int        // how many are running
+	tasks  int        // how many tasks are running
 }
 
 // NewHeadroom keeps its files in a new directory in parent, or takes over those that are there.
 func NewHeadroom(parent string) *Headroom {
 	dir := filepath.Join(parent, "reserve")
 	h := &Headroom{dir: dir, blocks: Placeholder(filepath.Join(dir, "blocks"))}
-	files, _ := os.ReadDir(filepath.Dir(h.inodeFile(0))) // none at first
+	files, _ := os.ReadDir(filepath.Dir(h.inodeFile(0))) // the directory is missing on the first start
 	h.inodes = len(files)
 	h.Refill()
 	return h
@@ -54,6 +54,7 @@ func (h *Headroom) run(task func() error, keepHalf bool) error {
 	if h == nil {
 		return task()
 	}
+
 	h.mu.Lock()
 	h.tasks++
 	h.release(keepHalf)
@@ -67,18 +68,20 @@ func (h *Headroom) run(task func() error, keepHalf bool) error {
 	return task()
 }
 
-// release frees what the file system lacks for one task. If that fails, the task reports its own error.
+// release frees enough of the reserve for one task. If that fails, the task reports its own error.
 func (h *Headroom) release(keepHalf bool) {
 	free, err := h.free()
 	if err != nil {
 		return
 	}
+
 	keepBytes := int64(0)
 	keepInodes := 0
 	if keepHalf {
 		keepBytes = headroomBytes / 2
 		keepInodes = headroomInodes / 2
 	}
+
 	if lacking := taskBlocks*free.blockSize - free.bytes; lacking > 0 {
 		_ = h.blocks.Shrink(max(0, min(lacking, h.blocks.Size()-keepBytes)))
 	}
@@ -90,7 +93,8 @@ func (h *Headroom) release(keepHalf bool) {
 	}
 }
 
-// Refill reserves as much as is missing and free, unless a task is running. Check reports if too little is left.
+// Refill restores the reserve as far as free space allows, unless a task is running. Check reports if too little is
+// left.
 func (h *Headroom) Refill() {
 	if h == nil {
 		return
@@ -101,7 +105,8 @@ func (h *Headroom) Refill() {
 	if h.tasks > 0 || (size >= headroomBytes && h.inodes >= headroomInodes) {
 		return
 	}
-	if _, err := os.Lstat(h.inodeFile(0)); err != nil { // they are used up, or somebody removed them
+
+	if _, err := os.Lstat(h.inodeFile(0)); err != nil { // the inode files are used up or were removed
 		h.inodes = 0
 		_ = os.MkdirAll(filepath.Dir(h.inodeFile(0)), 0o700)
 	}
@@ -155,10 +160,11 @@ func (h *Headroom) free() (freeSpace, error) {
 	if err := unix.Statfs(filepath.Dir(h.dir), &st); err != nil {
 		return freeSpace{}, err
 	}
+
 	const plenty = 1 << 32
 	blocks := min(st.Bavail, plenty)
 	inodes := min(st.Ffree, plenty)
-	if st.Blocks == 0 { // a tmpfs without that limit
+	if st.Blocks == 0 { // a tmpfs without a size limit
 		blocks = plenty
 	}
 	if st.Files == 0 {

@@ -28,5 +28,5 @@ func (p Placeholder) Size() int64 {
 	return info.Size()
 }
 
-// Shrink frees so many bytes, or all that are left.
+// Shrink frees the given number of bytes, or all that are left.
 func (p Placeholder) Shrink(bytes int64) error { return os.Truncate(string(p), max(0, p.Size()-bytes)) }

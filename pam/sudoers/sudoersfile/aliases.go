@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// listKind is what a list names. Its value is the member by which an item names an alias of that kind.
+// listKind is the kind of item in a list. Its value is the Item key for an alias of that kind.
 type listKind string
 
 const (
@@ -42,8 +42,8 @@ func (r *reader) expandAliases() {
 	}
 }
 
-// expand replaces aliases by their members. As for sudo, one that is undefined, or used within itself, is a plain name
-// and no command.
+// expand replaces aliases by their members. As in sudo, an undefined or recursive alias is treated as a plain name, or
+// ignored in a list of commands.
 func (r *reader) expand(list []sudoers.Item, kind listKind, within []string) []sudoers.Item {
 	var all []sudoers.Item
 	for _, item := range list {
@@ -51,6 +51,7 @@ func (r *reader) expand(list []sudoers.Item, kind listKind, within []string) []s
 		if r.items > maxItems {
 			return nil
 		}
+
 		name, isAlias := item[string(kind)].(string)
 		members, defined := r.aliases[alias{kind, name}]
 		switch {
@@ -64,6 +65,7 @@ func (r *reader) expand(list []sudoers.Item, kind listKind, within []string) []s
 		default:
 			members = []sudoers.Item{{plainName(kind): name}}
 		}
+
 		for _, member := range members {
 			if item["negated"] != nil {
 				member = negated(member)
@@ -74,7 +76,8 @@ func (r *reader) expand(list []sudoers.Item, kind listKind, within []string) []s
 	return all
 }
 
-// asGroups reads names and numbers as those of groups. One alias can serve for accounts and for groups.
+// asGroups converts user names and uids to group names and gids, because one alias can be used for both accounts and
+// groups.
 func asGroups(list []sudoers.Item) []sudoers.Item {
 	for i, item := range list {
 		list[i] = sudoers.Item{}

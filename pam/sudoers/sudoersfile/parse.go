@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// parser reads one file. After the first mistake in a line it takes nothing more, and that line is skipped.
+// parser parses one file. After the first syntax error in a line, no token matches, and the line is skipped.
 type parser struct {
 	*reader
 	source    Source
@@ -18,7 +18,7 @@ type parser struct {
 	text      string
 	at        int
 	mistake   string
-	inBinding bool // the commands that Defaults are for have no arguments
+	inBinding bool // parsing the scope of a Defaults line, where commands have no arguments
 }
 
 var (
@@ -58,7 +58,7 @@ func (p *parser) line() {
 	}
 }
 
-// take skips blanks, and returns the groups of a token if that comes next.
+// take skips blanks. If pattern matches next, it consumes the match and returns the submatches.
 func (p *parser) take(pattern *regexp.Regexp) []string {
 	if p.mistake != "" {
 		return nil
@@ -71,7 +71,7 @@ func (p *parser) take(pattern *regexp.Regexp) []string {
 	return found
 }
 
-// takes is take for a sign.
+// takes is like take for literal punctuation, and reports whether it matched.
 func (p *parser) takes(sign string) bool {
 	p.at += len(blanks.FindString(p.text[p.at:]))
 	if p.mistake != "" || !strings.HasPrefix(p.text[p.at:], sign) {
@@ -116,7 +116,8 @@ func (p *parser) list(kind listKind) []sudoers.Item {
 	return items
 }
 
-// definitions keeps the aliases that stand before a mistake, as sudo does. The first definition of a name counts.
+// definitions parses a line of alias definitions. As in sudo, those before a syntax error are kept, and the first
+// definition of a name wins.
 func (p *parser) definitions(kind listKind) {
 	for more := true; more; more = p.takes(":") {
 		name := p.need(aliasWord, "a name in capitals")[0]
@@ -172,6 +173,7 @@ func (p *parser) setting() sudoers.Item {
 	if sign == nil {
 		return sudoers.Item{name: true}
 	}
+
 	value := unquote(p.need(settingValue, "a value")[0])
 	if !slices.Contains(listSettings, name) {
 		return sudoers.Item{name: value}
@@ -197,7 +199,7 @@ func (p *parser) spec() {
 	}
 }
 
-// commandSpecs reads the commands of a rule. Targets, options and tags hold for the commands behind them too.
+// commandSpecs parses the commands of a rule. Targets, options and tags carry over to the commands that follow.
 func (p *parser) commandSpecs() []sudoers.SpecCommands {
 	var all []sudoers.SpecCommands
 	var next sudoers.SpecCommands
@@ -210,6 +212,7 @@ func (p *parser) commandSpecs() []sudoers.SpecCommands {
 		}
 		p.options(options)
 		command := p.item(commands)
+
 		if all == nil || hasTargets || !maps.Equal(before, options) {
 			next.Options = nil
 			for _, name := range slices.Sorted(maps.Keys(options)) {
@@ -237,6 +240,7 @@ func (p *parser) runAs() (accounts, groups []sudoers.Item) {
 	} else if closes() {
 		return caller, nil
 	}
+
 	groups = p.list(targets)
 	p.needSign(")")
 	return accounts, groups

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	maxFiles = 4096    // read for one sudoers
-	maxDepth = 8       // includes in includes
-	maxItems = 1 << 18 // after aliases are expanded
+	maxFiles = 4096    // files read in total, counting includes
+	maxDepth = 8       // levels of nested includes
+	maxItems = 1 << 18 // names and commands, after aliases are expanded
 )
 
 // Sudoers is a file with all that it includes, in sudo's order and with aliases expanded.
@@ -30,12 +30,12 @@ type Sudoers struct {
 	sudoers.File
 	SpecsFrom    []Source // one for each of Specs
 	DefaultsFrom []Source // one for each of Defaults
-	Scopes       []string // one for each of Defaults: "", or the sign behind the word: @ : > !
-	Skipped      []error  // the lines that sudo warns of, and goes on without
+	Scopes       []string // for each of Defaults: the character after the keyword (@ : > !), or ""
+	Skipped      []error  // the lines that sudo skips with a warning
 	Special      []string // the pipes, sockets and devices that @include names; sudo ignores them
 }
 
-// Source is the file that has a line.
+// Source identifies the file that a line came from.
 type Source struct {
 	Path    string
 	Changed time.Time
@@ -53,7 +53,7 @@ func Read(root, hostname, path string) (Sudoers, error) {
 	return r.Sudoers, errors.Join(r.failed...)
 }
 
-// Parse reads a text, and follows no include.
+// Parse parses sudoers text without following includes.
 func Parse(text []byte) (Sudoers, error) {
 	r := &reader{aliases: map[alias][]sudoers.Item{}}
 	(&parser{reader: r, text: string(text), source: Source{Path: "sudoers"}}).parse()
@@ -61,10 +61,10 @@ func Parse(text []byte) (Sudoers, error) {
 	return r.Sudoers, errors.Join(r.failed...)
 }
 
-// reader has what all files of one sudoers share.
+// reader holds the state that is shared while a sudoers file and its includes are parsed.
 type reader struct {
 	Sudoers
-	root, host   string // without root, includes are not followed
+	root, host   string // if root is empty, includes are not followed
 	aliases      map[alias][]sudoers.Item
 	files, items int
 	failed       []error
@@ -77,6 +77,7 @@ func (r *reader) readFile(path string, depth int) error {
 	if r.files > maxFiles || depth > maxDepth {
 		return fmt.Errorf("%s: sudoers includes more than %d files or %d levels", path, maxFiles, maxDepth)
 	}
+
 	info, err := os.Stat(filepath.Join(r.root, path))
 	if err != nil {
 		return err
@@ -87,6 +88,7 @@ func (r *reader) readFile(path string, depth int) error {
 	if stat, _ := info.Sys().(*syscall.Stat_t); stat.Uid != 0 || info.Mode()&0o002 != 0 || (info.Mode()&0o020 != 0 && stat.Gid != 0) {
 		return fmt.Errorf("%s: %w", path, errNotRoots)
 	}
+
 	text, err := os.ReadFile(filepath.Join(r.root, path))
 	if err == nil {
 		(&parser{reader: r, text: string(text), source: Source{path, info.ModTime()}, depth: depth}).parse()
@@ -94,11 +96,12 @@ func (r *reader) readFile(path string, depth int) error {
 	return err
 }
 
-// include reads the file, or the files of the directory, that a line of another file names.
+// include reads the file or directory that an include directive names. from is the file that contains the directive.
 func (r *reader) include(from, path string, isDir bool, depth int) {
 	if r.root == "" {
 		return
 	}
+
 	path = strings.ReplaceAll(path, "%h", r.host)
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(from), path)
@@ -109,6 +112,7 @@ func (r *reader) include(from, path string, isDir bool, depth int) {
 	} else if system.IsSpecial(filepath.Join(r.root, path)) {
 		r.Special = append(r.Special, path)
 	}
+
 	for _, file := range files {
 		switch err := r.readFile(file, depth); {
 		case errors.Is(err, errNotRoots):
@@ -124,6 +128,7 @@ func (r *reader) filesIn(dir string) []string {
 		r.Skipped = append(r.Skipped, fmt.Errorf("%s: %w", dir, errNotRoots))
 		return nil
 	}
+
 	entries, err := os.ReadDir(filepath.Join(r.root, dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.failed = append(r.failed, err)

@@ -32,11 +32,11 @@ var (
 
 	inQuotes   = regexp.MustCompile(continuation + `[ \t]*|\\"`)
 	inWord     = regexp.MustCompile(`\\x[0-9a-fA-F]{2}|\\.`)
-	inProgram  = regexp.MustCompile(`\\([,:=#])`) // a blank keeps its backslash, or an argument would seem to begin
+	inProgram  = regexp.MustCompile(`\\([,:=#])`) // blanks stay escaped, or they would seem to start an argument
 	inArgument = regexp.MustCompile(`\\([,:=#\\ \t])`)
 )
 
-// unquote returns what a word stands for.
+// unquote removes a word's quotes and resolves its escapes.
 func unquote(word string) string {
 	if strings.HasPrefix(word, `"`) {
 		return inQuotes.ReplaceAllStringFunc(word[1:len(word)-1], func(escape string) string {
@@ -56,6 +56,7 @@ func (p *parser) item(kind listKind) sudoers.Item {
 	item := sudoers.Item{}
 	for kind == commands && p.digest(item) {
 	}
+
 	not := false
 	for p.takes("!") {
 		not = !not
@@ -87,19 +88,21 @@ func (p *parser) name(into sudoers.Item, kind listKind) {
 			return
 		}
 	}
+
 	word := p.need(nameWord, "a name")[0]
 	name := unquote(word)
 	_, number, _ := strings.Cut(name, "#")
 	id, notID := strconv.ParseInt(number, 10, 64)
 	address, _, _ := strings.Cut(name, "/")
 	_, notAddress := netip.ParseAddr(address)
+
 	switch {
 	case name == "%" || name == "+" || (kind == hosts && strings.HasPrefix(name, "%")):
 		p.fail("a name")
 	case word != "ALL" && word != "" && aliasWord.FindString(word) == word:
 		into[string(kind)] = name
 	case name == "ALL" && word != name:
-		into[plainName(kind)] = word // in quotes it is not everybody
+		into[plainName(kind)] = word // a quoted "ALL" is an ordinary name
 	case strings.HasPrefix(name, "+"):
 		into["netgroup"] = name[1:]
 	case kind == hosts && notAddress == nil:
@@ -135,7 +138,7 @@ func (p *parser) command(into sudoers.Item) {
 	into["command"] = command
 }
 
-// arguments returns those of a command, with one blank before each.
+// arguments parses a command's arguments, and returns them with a space before each.
 func (p *parser) arguments() string {
 	if found := p.take(regexArgument); found != nil {
 		return " " + found[0]

@@ -23,11 +23,11 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Log is the file in which sudo logs, in JSON, what people with a live grant run. The sudoers file of each grant
+// Log is the file in which sudo logs, in JSON, the commands that users run under grants. The sudoers file of each grant
 // names it. Only root reads or writes it.
 type Log struct {
 	Path  string // sudo appends here, under a lock
-	Taken string // what Take moved out of Path and is not reported yet
+	Taken string // the file for text that Take moved out of Path and that is not reported yet
 }
 
 // maxTaken is how many bytes of sudo's log are read at once. The rest is dropped, and Take returns how much that was.
@@ -43,6 +43,7 @@ func (l Log) Take() (text []byte, lost int64, err error) {
 	case !errors.Is(err, os.ErrNotExist):
 		return nil, 0, err
 	}
+
 	f, err := os.OpenFile(l.Path, os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, 0, nil
@@ -51,6 +52,7 @@ func (l Log) Take() (text []byte, lost int64, err error) {
 		return nil, 0, err
 	}
 	defer f.Close() // this releases the lock
+
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
 		return nil, 0, err
@@ -58,6 +60,7 @@ func (l Log) Take() (text []byte, lost int64, err error) {
 	if !info.Mode().IsRegular() {
 		return nil, 0, fmt.Errorf("sudo's log %s is not a regular file", l.Path)
 	}
+
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 			return nil, 0, nil
@@ -67,6 +70,7 @@ func (l Log) Take() (text []byte, lost int64, err error) {
 	if info, err = f.Stat(); err != nil {
 		return nil, 0, err
 	}
+
 	if text, err = io.ReadAll(io.LimitReader(f, maxTaken)); err != nil {
 		return nil, 0, err
 	}
@@ -87,7 +91,7 @@ func (l Log) Peek(limit int) []byte {
 	return text
 }
 
-// Restore makes text what the next Take returns. It is for a log that is empty.
+// Restore makes the next Take return text. Call it only if the log is empty.
 func (l Log) Restore(text []byte) error { return atomicfile.WriteNoSync(l.Taken, text) }
 
 // IsEmpty reports whether Take would find nothing.
@@ -106,7 +110,7 @@ func (l Log) HasRoom() bool {
 	return unix.Statfs(filepath.Dir(l.Path), &st) == nil && (st.Blocks == 0 || st.Bfree > 0)
 }
 
-// RemoveTaken removes what was taken. The caller has written its reports to the spool by then.
+// RemoveTaken removes the file Taken. Call it only after the reports of its entries are saved.
 func (l Log) RemoveTaken() error { return atomicfile.RemoveNoSync(l.Taken) }
 
 // Entry is one entry of sudo's log.
@@ -161,6 +165,7 @@ func Parse(text []byte) ([]Entry, error) {
 		case token.Kind() != '"' || d.StackDepth() != 1:
 			return entries, fmt.Errorf("sudo's log has %s where the name of an event should be", token)
 		}
+
 		kind := token.String()
 		var e jsonEntry
 		if err := json.UnmarshalDecode(d, &e, json.RejectUnknownMembers(false)); err != nil {
@@ -184,9 +189,10 @@ func (e jsonEntry) entry(ran bool) Entry {
 	if len(e.Args) > 1 {
 		words = append(words, e.Args[1:]...)
 	}
-	if e.Asked.Seconds == 0 { // sudo refused before it took the time, as for requiretty
+	if e.Asked.Seconds == 0 { // sudo refused before it set the submit time, as with requiretty
 		e.Asked = e.Logged
 	}
+
 	inherited := ""
 	for _, variable := range e.Env {
 		if value, is := strings.CutPrefix(variable, "SUDO_COMMAND="); is {
@@ -198,8 +204,8 @@ func (e jsonEntry) entry(ran bool) Entry {
 		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00", Terminal: e.TTY, SudoCommand: inherited}
 }
 
-// IsSubCommandOf reports whether log_subcmds logged this entry for a program that an earlier run started. sudo 1.9.13
-// gives both one time. With 1.9.16 only the environment shows it, which a sub-command may have cleared.
+// IsSubCommandOf reports whether e is a log_subcmds entry for a program that run started. sudo 1.9.13 gives both
+// entries the same start time. With 1.9.16 the only link is the environment, which a sub-command may have cleared.
 func (e Entry) IsSubCommandOf(run Entry) bool {
 	cleared := e.SudoCommand == "" && e.Logged.Sub(run.Logged) < time.Minute
 	inherits := run.SudoCommand != "" && (cleared || e.SudoCommand == run.SudoCommand)

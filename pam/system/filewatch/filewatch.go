@@ -11,12 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxQuiet is how long the kernel's silence is believed. It has no event for a write through a mapping that stays open.
+// maxQuiet is how long Changed returns false without any event. It is limited because inotify does not report writes
+// through a memory mapping that stays open.
 const maxQuiet = 5 * time.Minute
 
 const events = unix.IN_ATTRIB | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE | unix.IN_DELETE_SELF | unix.IN_MOVE_SELF
 
-// writes are the further events of a watched path. A directory above it has none of them.
+// writes are the additional events for a path given to Add. They are not watched on its parent directories.
 const writes = unix.IN_MODIFY | unix.IN_CLOSE_WRITE
 
 // localTypes are the file systems that change only through this kernel.
@@ -24,14 +25,14 @@ var localTypes = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRF
 	unix.TMPFS_MAGIC, unix.RAMFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, unix.SQUASHFS_MAGIC, unix.EROFS_SUPER_MAGIC_V1,
 	0x2fc12fc1 /* ZFS */}
 
-// Watch has inotify watch some paths, and notices mounts. The zero value is ready, and nil watches nothing. It keeps
-// two descriptors for as long as the process runs, and is not safe for concurrent use.
+// Watch watches paths with inotify, and notices changes to mounts. The zero value is ready, and a nil Watch always
+// reports a change. It keeps two descriptors open for the life of the process, and is not safe for concurrent use.
 type Watch struct {
 	inotify    int
 	mounts     int            // /proc/self/mountinfo
-	wanted     map[event]bool // nil until both are open
+	wanted     map[event]bool // nil until both descriptors are open
 	isBlind    bool           // a path could not be watched, so Changed is always true
-	quietUntil time.Time      // zero until the next Add
+	quietUntil time.Time      // Changed is false until then; a change resets it to zero
 	buffer     []byte         // for events
 }
 
@@ -43,7 +44,8 @@ type event struct {
 
 const anyName = "/"
 
-// Changed reports whether a path of Add may have changed since the last call. It then returns true until Add is called.
+// Changed reports whether a path given to Add may have changed since the last call. It then returns true until Add is
+// called again.
 func (w *Watch) Changed() bool {
 	if w == nil || w.wanted == nil || w.isBlind {
 		return true
@@ -55,16 +57,18 @@ func (w *Watch) Changed() bool {
 	return !time.Now().Before(w.quietUntil)
 }
 
-// readEvents reports whether an event may matter. It reads once, so that a busy directory cannot keep it.
+// readEvents reports whether any pending event may be relevant. It reads only once, so that a busy directory cannot
+// keep it looping.
 func (w *Watch) readEvents() bool {
 	if w.buffer == nil {
 		w.buffer = make([]byte, 64<<10)
 	}
 	buffer := w.buffer
 	n, err := unix.Read(w.inotify, buffer)
-	if err != nil || n > len(buffer)/2 { // more may wait
+	if err != nil || n > len(buffer)/2 { // more events may be queued
 		return true
 	}
+
 	for rest := buffer[:n]; len(rest) > 0; { // struct inotify_event; the kernel returns whole ones
 		wd := int(int32(binary.NativeEndian.Uint32(rest)))
 		end := unix.SizeofInotifyEvent + binary.NativeEndian.Uint32(rest[12:])
@@ -78,12 +82,13 @@ func (w *Watch) readEvents() bool {
 	return false
 }
 
-// Add watches absolute paths, which need not exist. That includes the files in a directory, what a link leads to, and
-// the directories above. Each call names all paths that still matter.
+// Add sets the absolute paths to watch, which need not exist. It also watches the files in a directory, the targets of
+// symlinks, and all parent directories. Each call replaces the previous list.
 func (w *Watch) Add(paths ...string) {
 	if w == nil || w.isBlind || (w.wanted == nil && !w.open()) {
 		return
 	}
+
 	before := w.wanted
 	seen := map[watched]int{}
 	w.wanted = map[event]bool{}
@@ -91,8 +96,9 @@ func (w *Watch) Add(paths ...string) {
 	for _, path := range paths {
 		w.add(watched{filepath.Clean(path), writes}, seen)
 	}
+
 	for e := range w.wanted {
-		if !before[e] { // it may have changed since the caller listed it
+		if !before[e] { // a newly watched path may have changed since the caller listed it
 			w.quietUntil = time.Time{}
 		}
 	}
@@ -103,7 +109,7 @@ func (w *Watch) open() bool {
 	if w.inotify, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK); err != nil {
 		return false
 	}
-	// Not os.Open: a poll takes the event, and Go's own poller would be first.
+	// Avoid os.Open: polling this file consumes its event, and Go's own poller would get there first.
 	if w.mounts, err = unix.Open("/proc/self/mountinfo", unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
 		unix.Close(w.inotify)
 		return false
@@ -111,21 +117,23 @@ func (w *Watch) open() bool {
 	return true
 }
 
-// watched is a path with its further events.
+// watched is a path and the additional inotify events to watch it for.
 type watched struct {
 	path string
 	more uint32
 }
 
-// add returns the watch descriptor of what a path leads to; 0 if there is nothing. It watches from the root downwards,
-// so that whatever appears meanwhile is an event in the directory above it.
+// add watches a path, following symlinks, and returns its watch descriptor, or 0 if it does not exist. It watches from
+// the root downwards, so that anything created meanwhile causes an event in its parent directory.
 func (w *Watch) add(one watched, seen map[watched]int) int {
-	if wd, again := seen[one]; again || one.path == os.DevNull { // the target of a masked unit, which everybody writes to
+	if wd, again := seen[one]; again || one.path == os.DevNull { // masked units link to /dev/null, which is written constantly
 		return wd
 	}
+
 	seen[one] = 0 // links may form a loop
 	dir := filepath.Dir(one.path)
 	w.wanted[event{w.add(watched{dir, 0}, seen), filepath.Base(one.path)}] = true
+
 	if target, err := os.Readlink(one.path); err == nil {
 		if !filepath.IsAbs(target) {
 			dir, err = filepath.EvalSymlinks(dir)
@@ -135,11 +143,13 @@ func (w *Watch) add(one watched, seen map[watched]int) int {
 		seen[one] = w.add(watched{filepath.Clean(target), one.more}, seen)
 		return seen[one]
 	}
+
 	wd, err := unix.InotifyAddWatch(w.inotify, one.path, events|one.more|unix.IN_DONT_FOLLOW|unix.IN_MASK_ADD)
 	if err != nil {
 		w.isBlind = w.isBlind || (err != unix.ENOENT && err != unix.ENOTDIR)
 		return 0
 	}
+
 	var fs unix.Statfs_t
 	if unix.Statfs(one.path, &fs) == nil && !slices.Contains(localTypes, uint32(fs.Type)) {
 		w.isBlind = true

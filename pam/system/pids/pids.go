@@ -39,18 +39,20 @@ func ReadWith(readFile func(path string) string) Headroom {
 	least := Headroom{Free: math.MaxInt}
 	consider := func(limitFile string, used func() string) {
 		limit, err := strconv.ParseUint(text(limitFile), 10, 31)
-		if err != nil { // "max"
+		if err != nil { // no limit: the file says "max" or is unreadable
 			return
 		}
 		if n, err := strconv.ParseUint(used(), 10, 31); err == nil && int(limit)-int(n) < least.Free {
 			least = Headroom{max(0, int(limit)-int(n)), limitFile}
 		}
 	}
+
 	_, tasks, _ := strings.Cut(text("/proc/loadavg"), "/")
 	tasks, _, _ = strings.Cut(tasks, " ")
 	for _, file := range []string{"/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max"} {
 		consider(file, func() string { return tasks })
 	}
+
 	for line := range strings.Lines(text("/proc/self/cgroup")) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(fields) != 3 || (fields[1] != "" && fields[1] != "pids") {

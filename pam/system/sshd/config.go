@@ -16,7 +16,7 @@ import (
 type Directive struct {
 	File    string
 	Line    int
-	Keyword string // in lower case, by the name in the output of sshd -T
+	Keyword string // in lower case, and spelled as in the output of sshd -T
 	Value   string
 	Match   string // the criteria of the surrounding Match; "" outside
 }
@@ -49,6 +49,7 @@ func include(file, match string, depth int) ([]Directive, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []Directive
 	number := 0
 	for line := range strings.Lines(string(text)) {
@@ -85,6 +86,7 @@ func includeAll(patterns, match string, depth int) ([]Directive, error) {
 		if err != nil {
 			return nil, fmt.Errorf("include %s: %w", pattern, err)
 		}
+
 		for _, file := range files {
 			inner, err := include(file, match, depth)
 			if err != nil {
@@ -96,8 +98,8 @@ func includeAll(patterns, match string, depth int) ([]Directive, error) {
 	return out, nil
 }
 
-// Glob works like Glob(3) in sshd: only a pattern that begins with a dot matches such a name. An editor's lock,
-// .#x.conf, is a link to nothing.
+// Glob works like glob(3) in sshd: a name that starts with a dot matches only a pattern that does too. This skips
+// editors' lock files such as .#x.conf, which are dangling symlinks.
 func Glob(pattern string) ([]string, error) {
 	files, err := filepath.Glob(pattern)
 	return slices.DeleteFunc(files, func(file string) bool {
@@ -116,6 +118,7 @@ func parseDirective(line string) Directive {
 	if line == "" || line[0] == '#' {
 		return Directive{}
 	}
+
 	end := strings.IndexAny(line, " \t=")
 	if end < 0 {
 		end = len(line)

@@ -37,7 +37,7 @@ func (all Config) Connections() []Connection {
 	return append([]Connection{Local()}, from...)
 }
 
-// MatchedConnections returns a connection for each Match that depends on it.
+// MatchedConnections returns an example connection for each Match block that tests the connection.
 func (all Config) MatchedConnections() []Connection {
 	var from []Connection
 	for _, d := range all {
@@ -48,7 +48,8 @@ func (all Config) MatchedConnections() []Connection {
 	return from
 }
 
-// matching returns the connection changed to fit the criteria of a Match, as far as they concern connections.
+// matching returns c changed to satisfy the address, host and port criteria of a Match. differs is false if the Match
+// has none.
 func (c Connection) matching(match string) (_ Connection, differs bool) {
 	for criterion, patterns := range criteria(match) {
 		pattern, _, _ := strings.Cut(patterns, ",")
@@ -71,8 +72,8 @@ func (c Connection) matching(match string) (_ Connection, differs bool) {
 	return c, differs
 }
 
-// MatchesByUser reports whether settings may differ between other accounts. If not, one of them is enough to check. An
-// unknown criterion may depend on the user.
+// MatchesByUser reports whether a Match outside our drop-in may make settings differ between accounts. If not, checking
+// one account is enough. Unknown criteria are assumed to depend on the user.
 func (all Config) MatchesByUser() bool {
 	return slices.ContainsFunc(all, func(d Directive) bool {
 		for criterion := range criteria(d.Match) {
@@ -104,8 +105,8 @@ func criteria(match string) iter.Seq2[string, string] {
 	}
 }
 
-// addressIn returns an address in a network, or one that begins like a part of an IPv4 address. It returns any other
-// pattern unchanged.
+// addressIn returns an example address for a CIDR network or a partial IPv4 address. It returns any other pattern
+// unchanged.
 func addressIn(pattern string) string {
 	if network, err := netip.ParsePrefix(pattern); err == nil {
 		if network.IsSingleIP() {

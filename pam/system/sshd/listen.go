@@ -23,6 +23,7 @@ func Addresses(ctx context.Context, ssh configfiles.SSH) ([]netip.AddrPort, erro
 	if err != nil {
 		return nil, err
 	}
+
 	var holders []string
 	for _, server := range servers {
 		holders = append(holders, server.dir)
@@ -36,17 +37,18 @@ func Addresses(ctx context.Context, ssh configfiles.SSH) ([]netip.AddrPort, erro
 
 const systemdProcess = "/proc/1"
 
-// heldBy returns the addresses of the sockets that these processes have open, sorted. A process is its directory in
-// /proc.
+// heldBy returns the sorted addresses of the sockets that the processes have open. Each process is given as its
+// directory in /proc.
 func heldBy(sockets []socket, processes ...string) []netip.AddrPort {
 	open := map[string]bool{}
 	for _, dir := range processes {
-		files, _ := os.ReadDir(dir + "/fd") // it may have ended
+		files, _ := os.ReadDir(dir + "/fd") // the process may have exited
 		for _, file := range files {
 			target, _ := os.Readlink(dir + "/fd/" + file.Name())
 			open[target] = true
 		}
 	}
+
 	var held []netip.AddrPort
 	for _, s := range sockets {
 		if open[fmt.Sprintf("socket:[%d]", s.inode)] {
@@ -64,7 +66,7 @@ type Listeners struct {
 	askedAt time.Time
 }
 
-// sameMoment is how long the kernel's list of sockets is used again: two loops ask at each tick.
+// sameMoment is how long the list of sockets is cached, because two loops call Describe at each tick.
 const sameMoment = 20 * time.Millisecond
 
 // Describe returns the command lines of root's SSH servers, and where they and systemd listen. It searches
@@ -73,11 +75,13 @@ func (s *Listeners) Describe() []string {
 	if time.Since(s.askedAt) < sameMoment {
 		return s.servers
 	}
+
 	s.askedAt = time.Now()
 	sockets, unknown := listening()
 	if slices.Equal(sockets, s.sockets) && s.servers != nil {
 		return s.servers
 	}
+
 	found, others, err := runningServers()
 	servers := []string{fmt.Sprint(unknown, err, heldBy(sockets, systemdProcess))}
 	for _, server := range found {
@@ -86,6 +90,7 @@ func (s *Listeners) Describe() []string {
 	for _, p := range others {
 		servers = append(servers, p.Name)
 	}
+
 	slices.Sort(servers)
 	s.sockets = sockets
 	s.servers = slices.Compact(servers)

@@ -13,6 +13,7 @@ func (s Settings) Refusal(account string, groups []string) (why, partly string) 
 	hasGroup := func(pattern string) bool {
 		return slices.ContainsFunc(groups, func(group string) bool { return matchesPattern(pattern, group) })
 	}
+
 	if s.Get("RefuseConnection") == "yes" { // since OpenSSH 9.9
 		return "sshd's RefuseConnection keeps it out", ""
 	}
@@ -30,6 +31,7 @@ func (s Settings) Refusal(account string, groups []string) (why, partly string) 
 	}) {
 		return "sshd's AllowUsers does not name it", ""
 	}
+
 	if i := slices.IndexFunc(s.All("DenyGroups"), hasGroup); i >= 0 {
 		return "sshd's DenyGroups " + s.All("DenyGroups")[i] + " keeps it out", ""
 	}
@@ -63,6 +65,7 @@ func (all Config) Origins() []Connection {
 			from = append(from, c)
 		}
 	}
+
 	far := Remote()
 	add(far)
 	for _, d := range all {
@@ -80,9 +83,10 @@ func (all Config) Origins() []Connection {
 			}
 		}
 	}
+
 	return slices.DeleteFunc(from, func(c Connection) bool {
 		_, err := netip.ParseAddr(c.addr)
-		return err != nil // no connection comes from there
+		return err != nil // no real connection has an invalid address
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 // NeedsResolver reports whether the server has a ListenAddress that is a name. sshd resolves it even for -t and -T, and
 // fails if it cannot. So it may need DNS, which the agent's unit does not reach.
 func (s Server) NeedsResolver() bool {
-	config, _ := ReadConfig(s.ConfigFile()) // doctor reports one that cannot be read
+	config, _ := ReadConfig(s.ConfigFile()) // doctor reports an unreadable configuration
 	return config.NeedsResolver()
 }
 

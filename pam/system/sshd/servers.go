@@ -20,15 +20,15 @@ import (
 // otherServers are SSH servers that cannot enforce grants: they read neither sshd_config nor our PAM lines.
 var otherServers = []string{"dropbear", "tinysshd"}
 
-// Other is a running SSH server of root's that is not OpenSSH.
+// Other is an SSH server other than OpenSSH that runs as root.
 type Other struct{ Name, PID string }
 
-// Found is the SSH servers of this machine.
+// Found lists the SSH servers of this machine.
 type Found struct {
 	Servers      []Server // the default one, those that listen now, and those of systemd's services, each once
 	Others       []Other
 	ProcessesErr error // why running servers may be missing
-	ServicesErr  error // why those of services may be missing
+	ServicesErr  error // why the servers of systemd services may be missing
 }
 
 // Find looks for the SSH servers of this machine.
@@ -39,6 +39,7 @@ func Find(ctx context.Context, platform configfiles.Platform) Found {
 	for _, server := range running {
 		commandLines = append(commandLines, rejoin(server.words, ofServices))
 	}
+
 	servers := []Server{{SSH: platform.SSH}}
 	for _, words := range append(commandLines, ofServices...) {
 		args := configOptions(words)
@@ -51,24 +52,27 @@ func Find(ctx context.Context, platform configfiles.Platform) Found {
 
 // runningServer is the process of an sshd that listens.
 type runningServer struct {
-	dir   string // in /proc
+	dir   string // the process's directory in /proc
 	words []string
 }
 
-// runningServers returns root's sshds on this machine. It leaves out containers, and servers of other users: these open
-// only their own account, and anybody could start one to block enforcement.
+// runningServers returns the SSH servers that run as root on this machine. It ignores containers. It also ignores other
+// users' servers, which give access only to their own account, and which anybody could otherwise start to block
+// enforcement.
 func runningServers() (found []runningServer, others []Other, err error) {
 	programs, _ := filepath.Glob("/proc/[0-9]*/exe") // the pattern is valid
 	here, err := os.Readlink("/proc/self/ns/pid")
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, link := range programs {
 		dir := filepath.Dir(link)
 		program, err := os.Readlink(link)
 		if err != nil {
 			continue // ended meanwhile, or a kernel thread
 		}
+
 		name := strings.TrimSuffix(filepath.Base(program), " (deleted)")
 		if name != "sshd" && !slices.Contains(otherServers, name) {
 			continue
@@ -80,6 +84,7 @@ func runningServers() (found []runningServer, others []Other, err error) {
 			others = append(others, Other{name, filepath.Base(dir)})
 			continue
 		}
+
 		line, err := os.ReadFile(dir + "/cmdline")
 		if err != nil {
 			continue
@@ -112,8 +117,9 @@ func serverWords(cmdline []byte) []string {
 	return strings.Fields(words)
 }
 
-// rejoin restores the arguments with blanks that a process's title has split, from the command lines of services. Such an
-// argument may have words that look like options, as in -o "AuthorizedKeysCommand /keys -f %f".
+// rejoin restores arguments that contain spaces, which a process title splits into words, by comparing with the
+// services' command lines. Such an argument may contain words that look like options, as in -o "AuthorizedKeysCommand
+// /keys -f %f".
 func rejoin(title []string, services [][]string) []string {
 	title = slices.Clone(title)
 	arguments := slices.Concat(services...)
@@ -138,17 +144,19 @@ func services(ctx context.Context, platform configfiles.Platform) ([][]string, e
 	if onlyPackagedSSHD(platform, units.Dirs(platform)) {
 		return units.CommandLines(ctx, platform.SSH.Service)
 	}
+
 	out, err := system.Run(ctx, nil, "systemctl", "show", "--all", "--property=Id,ExecStart", "*.service")
 	if err != nil {
 		return nil, err
 	}
+
 	var found [][]string
 	for properties := range strings.SplitSeq(string(out), "\n\n") {
 		id := idPattern.FindStringSubmatch(properties)
 		if id == nil || !strings.Contains(properties, "sshd") {
 			continue
 		}
-		lines, err := units.CommandLines(ctx, id[1]) // systemctl prints them without quotes
+		lines, err := units.CommandLines(ctx, id[1]) // ask over D-Bus, because systemctl prints arguments without quotes
 		if err != nil {
 			return found, err
 		}
@@ -192,7 +200,7 @@ func namesNoSSHD(platform configfiles.Platform, unit string) error {
 	return errors.New(unit + " names an sshd")
 }
 
-// mayStartSSHD reports whether a unit names sshd in another line than a comment or one that only orders it.
+// mayStartSSHD reports whether a unit mentions sshd anywhere but in comments and After= or Before= lines.
 func mayStartSSHD(unit []byte) bool {
 	for line := range bytes.Lines(unit) {
 		starts := func(prefix string) bool { return bytes.HasPrefix(line, []byte(prefix)) }
@@ -228,12 +236,15 @@ func configOptions(words []string) []string {
 		if !isOption || at < 0 {
 			continue
 		}
+
 		value := letters[at+1:]
 		if value == "" && i+1 < len(words) {
 			i++
 			value = words[i]
 		}
-		// A process's title has no quotes. sshd takes no word outside of an option, so such words belong to this one.
+
+		// A process title has no quotes. sshd accepts no positional arguments, so the following words belong to this
+		// -o.
 		for letters[at] == 'o' && i+1 < len(words) && strings.IndexAny(words[i+1], "-$") != 0 {
 			i++
 			value += " " + words[i]

@@ -25,7 +25,7 @@ func (s Server) ConfigFile() string {
 	return configfiles.SSHDConfig
 }
 
-// String returns the command that calls the server by hand.
+// String returns the sshd command, with this server's options, as a user would type it.
 func (s Server) String() string {
 	text := "sshd"
 	for _, word := range s.Args {
@@ -59,7 +59,7 @@ func (s Server) SettingsCommand(account string, c Connection) string {
 
 func (s Server) run(ctx context.Context, args ...string) ([]byte, error) {
 	if _, err := ReadConfig(s.ConfigFile()); errors.Is(err, system.ErrNotRegular) {
-		return nil, err // sshd would wait for it
+		return nil, err // sshd would block while reading the special file
 	}
 	if err := os.MkdirAll(s.SSH.PrivsepDir, 0o755); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func ParseSettings(output string) Settings {
 	return settings
 }
 
-// presentName returns a keyword in lower case, and by the name that it has today.
+// presentName returns a keyword's current name, in lower case.
 func presentName(keyword string) string {
 	keyword = strings.ToLower(keyword)
 	if keyword == "pubkeyacceptedkeytypes" { // until OpenSSH 8.4
@@ -105,8 +105,9 @@ func (s Settings) Get(keyword string) string {
 	return ""
 }
 
-// SameValue reports whether a value means the wanted one. sshd prints prohibit-password as without-password. It may
-// leave out a file that is none, and leaves out a feature that it was built without, such as GSSAPI.
+// SameValue reports whether a value from sshd -T is equivalent to the wanted one. sshd prints prohibit-password as
+// without-password. It may omit a file setting whose value is "none", and omits features that it was built without,
+// such as GSSAPI.
 func SameValue(got, want string) bool {
 	return strings.EqualFold(got, want) || (got == "" && (want == "none" || want == "no")) ||
 		(want == "prohibit-password" && strings.EqualFold(got, "without-password"))

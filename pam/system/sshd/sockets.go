@@ -15,9 +15,9 @@ import (
 const (
 	tcpDiagGetSock = 18
 	diagRequest    = 16 + 60 // a header and an inet_diag_req
-	diagStates     = 16 + 52 // where in it the wanted states are
-	stateListen    = 1 << 10 // TCP_LISTEN, as a set
-	// where in an inet_diag_msg the socket's port, address and inode are
+	diagStates     = 16 + 52 // offset of the mask of TCP states in the request
+	stateListen    = 1 << 10 // TCP_LISTEN as a bit in that mask
+	// Offsets of the socket's port, address and inode in an inet_diag_msg, and its size.
 	diagPort, diagAddress, diagInode, diagEnd = 4, 8, 68, 72
 )
 
@@ -39,7 +39,7 @@ func listening() ([]socket, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("sock_diag", err)
 	}
-	// the kernel returns them in the order of its table
+	// The kernel returns sockets in the order of its table, so sort them.
 	slices.SortFunc(all, func(a, b socket) int { return cmp.Compare(a.inode, b.inode) })
 	return all, nil
 }
@@ -53,8 +53,9 @@ func dumpListening(fd int) ([]socket, error) {
 	if err := unix.Sendto(fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return nil, err
 	}
+
 	var found []socket
-	buffer := make([]byte, 8<<10) // the least that netlink(7) allows
+	buffer := make([]byte, 8<<10) // the smallest buffer that netlink(7) allows
 	for {
 		n, _, err := unix.Recvfrom(fd, buffer, 0)
 		if err == unix.EINTR {
@@ -78,6 +79,7 @@ func readDump(b []byte, found *[]socket) (done bool, err error) {
 		if size < unix.NLMSG_HDRLEN || size > len(b) {
 			return false, unix.EBADMSG
 		}
+
 		body := b[unix.NLMSG_HDRLEN:size]
 		switch {
 		case kind == unix.NLMSG_DONE:

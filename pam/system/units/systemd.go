@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// systemdTimeout limits each question.
+// systemdTimeout limits each query to systemd.
 const systemdTimeout = 10 * time.Second
 
 // querySystemd asks over systemd's own D-Bus socket, which is faster than running systemctl each time.

@@ -16,13 +16,13 @@ import (
 // LingerDir has an empty file for each account whose user manager starts at boot.
 const LingerDir = "/var/lib/systemd/linger"
 
-// Manager is what an account's user manager would lose if it were masked and stopped.
+// Manager describes what would stop working if an account's systemd user manager were masked and stopped.
 type Manager struct {
 	services []string // units that have processes
-	atBoot   bool     // it lingers and has enabled units, such as timers
+	atBoot   bool     // the account lingers and has enabled units, such as timers
 }
 
-// InUse reports whether it would lose anything.
+// InUse reports whether the manager runs services, now or at boot.
 func (m Manager) InUse() bool { return m.atBoot || len(m.services) > 0 }
 
 // String says why the manager matters.
@@ -39,7 +39,7 @@ func (m Manager) String() string {
 	return "is used by another account with the same uid"
 }
 
-// ReadManager looks at the user manager of an account, whose unit may be empty.
+// ReadManager inspects the user manager of an account. It returns the zero Manager if unit is "".
 func ReadManager(account, unit string) Manager {
 	if unit == "" {
 		return Manager{}

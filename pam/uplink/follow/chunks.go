@@ -7,24 +7,26 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Pieces holds the pieces of this host's recordings until brokers have them.
+// Pieces holds the chunks of this host's recordings until the brokers have them.
 type Pieces interface {
-	// Ship hands pieces to put, several at a time, until ctx ends.
+	// Ship passes chunks to put, several at a time, until ctx ends.
 	Ship(ctx context.Context, put func(ctx context.Context, piece []byte) error)
 }
 
-// shipPieces sends pieces until ctx ends. They get connections of their own, so that no revocation or report waits
-// behind one. A host that records nothing opens none.
+// shipPieces sends recording chunks until ctx ends. They use separate connections, so that they never delay a
+// revocation or a report. These are opened only when there is a chunk to send.
 func (f *Follower) shipPieces(ctx context.Context, route link.Route) {
 	if f.config.Pieces == nil {
 		return
 	}
+
 	select {
 	case <-ctx.Done():
 		return
 	case f.shipping <- struct{}{}:
 		defer func() { <-f.shipping }()
 	}
+
 	var opening sync.Mutex // guards client
 	var client *link.Client
 	open := func() (_ *link.Client, err error) {
@@ -35,6 +37,7 @@ func (f *Follower) shipPieces(ctx context.Context, route link.Route) {
 		}
 		return client, err
 	}
+
 	f.config.Pieces.Ship(ctx, func(ctx context.Context, piece []byte) error {
 		brokers, err := open()
 		if err != nil {

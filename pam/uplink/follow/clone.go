@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	copyStreams   = 3                // that another machine must open before this one counts as its copy
-	reconnectTime = 10 * time.Second // in which a running machine opens its stream again
-	rebootTime    = 15 * time.Minute // for which the original may be gone before its copy takes its place
+	copyStreams   = 3                // streams that another machine must open before this one counts as a clone
+	reconnectTime = 10 * time.Second // how long a running machine may take to reopen its stream
+	rebootTime    = 15 * time.Minute // how long the original may be gone before its clone takes over
 )
 
-// rival is what is known of another running machine with this host's identity.
+// rival tracks another running machine that has this host's identity.
 type rival struct {
-	isGone  bool          // there is none, or it has been silent for long enough
-	streams int           // how often it had a stream when this machine asked
-	seenAt  time.Duration // boottime of the last time
+	isGone  bool          // there is no such machine, or it has been silent for long enough
+	streams int           // how many times ClaimIdentity found its stream open
+	seenAt  time.Duration // boottime at which its stream was last found open
 }
 
 // waitUntilUnique returns when no other running machine has this identity. It asks the brokers before this agent's
@@ -34,6 +34,7 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 			r.streams = r.streams + 1
 			r.seenAt = f.clock.Boot()
 		}
+
 		pause := time.Second
 		patience := reconnectTime
 		if r.streams >= copyStreams {
@@ -44,6 +45,7 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 			f.ledger.SetCopied(true)
 			f.ledger.RevokeAll("this machine is a clone of another host, so it would not receive revocations")
 		}
+
 		r.isGone = r.streams == 0 || f.clock.Boot()-r.seenAt >= patience
 		if r.isGone {
 			f.ledger.SetCopied(false)

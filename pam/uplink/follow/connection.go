@@ -20,48 +20,50 @@ import (
 const (
 	firstPause = 250 * time.Millisecond
 	lastPause  = 10 * time.Second
-	// lastEnrolPause is for an enrolment that brokers refuse, because each refusal stays in their record.
+	// lastEnrolPause is the longest pause after a refused enrolment. It is long because each refusal stays in the audit
+	// log.
 	lastEnrolPause = 10 * time.Minute
 )
 
-// Anybody on the host can run sudo and be refused. So refusals start at most extraDials attempts at once, and then one
-// in each extraDialPause.
+// A refused login or sudo run can trigger a connection attempt, and anybody on the host can cause one. So these
+// attempts are limited to a burst of extraDials, and then one per extraDialPause.
 const (
 	extraDials     = 3
 	extraDialPause = 5 * time.Second
 )
 
-// quietLimit is how long a stream may bring no frame before this host doubts it.
+// quietLimit is how long a stream may go without a frame before this host suspects that it is broken.
 const quietLimit = (watch.BeatEvery + 2) * time.Second
 
-// Errors after which this host connects again of its own accord.
+// Reasons for which this host closes a stream itself and reconnects.
 var (
 	errPolicyChanged = errors.New("the policy changed; reconnecting with its list of brokers")
 	errQuiet         = errors.New("a login or sudo run was refused while the broker was silent; reconnecting")
 )
 
-// newTokenHint is the cure for an enrolment that brokers refuse.
+// newTokenHint says how to fix an enrolment that the brokers refuse.
 const newTokenHint = "on an operator's machine: pim-ssh host add NAME, with a name that pim-ssh host list does not " +
 	"show; then on this host: pim-hostd join CODE"
 
-// connection is how the follower is connected, for the goroutines that answer questions.
+// connection is the follower's connection state, shared with the goroutines that answer sshd and sudo.
 type connection struct {
 	mu      sync.Mutex              // guards all fields, and is never held while anybody waits
-	running bool                    // follow runs
-	end     context.CancelCauseFunc // ends the present attempt; nil between two
-	synced  bool                    // the present stream has brought its first beat
-	frameAt time.Duration           // boottime of its last frame
-	failure error                   // why the last attempt failed; nil from the next first beat on
+	running bool                    // Follower.follow is running
+	end     context.CancelCauseFunc // cancels the current attempt; nil between attempts
+	synced  bool                    // the current stream has delivered its first heartbeat
+	frameAt time.Duration           // boottime of the stream's last frame
+	failure error                   // why the last attempt failed; cleared by the next heartbeat
 
-	dial     chan struct{} // closed when follow is to dial at once; nil: nobody waits or asks
-	asked    bool          // dial is closed
-	settled  chan struct{} // closed at the next first beat or failure; nil: nobody waits
+	dial     chan struct{} // closed to make follow dial at once; nil before the first attempt
+	asked    bool          // the dial channel is already closed
+	settled  chan struct{} // closed when an attempt syncs or fails; nil if nobody is waiting
 	nextDial time.Duration // boottime at which all extra dials are available again
 }
 
-// CatchUp is for a host that is about to refuse somebody. If the host has no working stream, it may not have heard of
-// their grant: CatchUp has it dial at once, and waits until it has the brokers' list, the attempt fails, or ctx ends.
-// It also waits for a provider's keys that a dossier lacks. It reports whether list or keys have come just now.
+// CatchUp is called before the host refuses a user, whose grant it may have missed for lack of a working stream. In
+// that case it dials at once, and waits until the host has the brokers' list of grants, the attempt fails, or ctx ends.
+// It also waits for identity provider keys that a grant proof needs. It reports whether the list or keys have just
+// arrived.
 func (f *Follower) CatchUp(ctx context.Context) bool {
 	hasList := f.awaitList(ctx)
 	return f.awaitKeys(ctx) || hasList
@@ -77,13 +79,15 @@ func (f *Follower) awaitList(ctx context.Context) bool {
 	return f.connection.synced
 }
 
-// dialNow asks for an attempt, and returns the channel that its outcome closes; nil if none is needed or allowed.
+// dialNow requests an immediate connection attempt, and returns a channel that is closed when it succeeds or fails. It
+// returns nil if no attempt is needed or allowed.
 func (c *connection) dialNow(now time.Duration) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.running || (c.synced && now-c.frameAt <= quietLimit) {
 		return nil
 	}
+
 	if !c.asked {
 		next := max(c.nextDial, now) + extraDialPause
 		if next-now > extraDials*extraDialPause {
@@ -93,6 +97,7 @@ func (c *connection) dialNow(now time.Duration) <-chan struct{} {
 		c.asked = true
 		close(c.dial)
 	}
+
 	if c.synced {
 		c.end(errQuiet)
 	}
@@ -102,7 +107,7 @@ func (c *connection) dialNow(now time.Duration) <-chan struct{} {
 	return c.settled
 }
 
-// begin notes that an attempt begins, which end can stop.
+// begin notes the start of a connection attempt. end cancels the attempt.
 func (c *connection) begin(end context.CancelCauseFunc) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,7 +117,7 @@ func (c *connection) begin(end context.CancelCauseFunc) {
 	c.asked = false
 }
 
-// tookFrame notes a frame that was handled, and reports whether it was the stream's first beat.
+// tookFrame notes that a frame was handled, and reports whether it was the stream's first heartbeat.
 func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,9 +125,10 @@ func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 	if !isBeat || c.synced {
 		return false
 	}
+
 	c.synced = true
 	c.failure = nil
-	if c.asked { // whoever asked has the list now
+	if c.asked { // this stream satisfies the pending request to dial
 		c.dial = make(chan struct{})
 		c.asked = false
 	}
@@ -130,7 +136,7 @@ func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 	return true
 }
 
-// ended notes why an attempt is over, and returns the channel that is closed when the next one is to begin at once.
+// ended notes why an attempt ended. It returns a channel that is closed if the next attempt should start at once.
 func (c *connection) ended(why error) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,7 +165,7 @@ func (c *connection) settle() {
 	}
 }
 
-// waitToDial waits for about the next pause, or until somebody needs a stream now.
+// waitToDial waits for the next backoff pause, with jitter, or until CatchUp asks for a stream.
 func (f *Follower) waitToDial(ctx context.Context, pauses *backoff.Pauses, why error) {
 	pauses.Max = lastPause
 	if isRefusedEnrolment(why) {
@@ -172,7 +178,7 @@ func (f *Follower) waitToDial(ctx context.Context, pauses *backoff.Pauses, why e
 	}
 }
 
-// refusalIn returns what brokers answered when they were reached and said no, or nil.
+// refusalIn returns the brokers' refusal in err, or nil if err is another error or they were unavailable.
 func refusalIn(err error) *broker.Error {
 	var refusal *broker.Error
 	if !errors.As(err, &refusal) || refusal.Kind == broker.Unavailable {
@@ -188,6 +194,7 @@ func (f *Follower) disconnected() []finding.Finding {
 	failure := c.failure
 	quiet := c.synced && f.clock.Boot()-c.frameAt > quietLimit
 	c.mu.Unlock()
+
 	found := finding.Finding{ID: finding.BrokersUnheard, Where: "agent", Next: "pim-hostd doctor", Kind: finding.Connection,
 		Fails: finding.EveryPart}
 	switch refusal := refusalIn(failure); {

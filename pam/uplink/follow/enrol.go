@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// errEnrolment wraps why this host is not enrolled at the brokers yet.
+// errEnrolment marks an error in submitting this host's enrolment.
 var errEnrolment = errors.New("enrolment")
 
 // isRefusedEnrolment reports whether brokers were reached, and refused this host's first enrolment.
@@ -43,6 +43,7 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 			return err
 		}
 	}
+
 	head, err := f.ledger.NewHead(statement.KindEnrolment, statement.Day)
 	if err != nil {
 		return err
@@ -51,15 +52,17 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 	if err != nil {
 		return err
 	}
+
 	if err := submit(ctx, proof); err != nil {
 		return err
 	}
+
 	f.log.Info("enrolled", "host", e.Host.Name)
 	f.saveHostKeys(reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch})
 	return f.spool.PutTime(storage.EnrolledFile, f.clock.Now())
 }
 
-// enrolAgainPause is the time between two enrolments that brokers refuse, because each refusal stays in their record.
+// enrolAgainPause is the pause after a refused enrolment, because each refusal stays in the audit log.
 const enrolAgainPause = 5 * time.Minute
 
 const unknownHostReason = "the brokers do not know this host, so it would not receive revocations"
@@ -71,12 +74,14 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 		f.returnToPool(ctx, client)
 		return
 	}
+
 	f.ledger.RevokeAll(unknownHostReason)
 	now := f.clock.Boot()
 	name := f.ledger.Host().Name
 	if now < f.enrolAgainAt {
 		return
 	}
+
 	err := f.handInPolicies(ctx, client)
 	if err == nil {
 		err = f.enrol(ctx, f.newSubmitter(client).submit)
@@ -85,6 +90,7 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 		f.log.Warn("the brokers no longer knew this host, so it enrolled again", "host", name)
 		return
 	}
+
 	next := fmt.Sprintf("as an operator: pim-ssh host add %s, after pim-ssh host remove %s if that name is listed; "+
 		"then on this host: pim-hostd join CODE", name, name)
 	f.warnings.set(finding.New(finding.HostUnknown, "agent",
@@ -92,6 +98,7 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 	if broker.KindOf(err) == broker.Unavailable {
 		return
 	}
+
 	f.enrolAgainAt = now + enrolAgainPause
 	f.log.Error("THE BROKERS DO NOT KNOW THIS HOST", "hint", next,
 		"error", errors.Join(err, f.spool.PutTime(storage.UnknownHostFile, f.clock.Now())))
@@ -107,7 +114,7 @@ func (f *Follower) allowNewToken() {
 	}
 }
 
-// noteKnownHost takes back what enrolAgain or allowNewToken noted: a broker serves this host.
+// noteKnownHost clears the state that enrolAgain or allowNewToken set, now that a broker has accepted this host.
 func (f *Follower) noteKnownHost() {
 	f.enrolAgainAt = 0
 	f.warnings.clear(finding.HostUnknown)

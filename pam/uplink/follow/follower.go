@@ -40,7 +40,7 @@ type Reports interface {
 	LastNumber() uint64
 }
 
-// Config is what a follower needs of the host.
+// Config holds a Follower's dependencies.
 type Config struct {
 	Ledger    *ledger.Ledger
 	Spool     *storage.Spool
@@ -55,7 +55,7 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Follower follows one broker at a time. Its exported methods are safe for concurrent use.
+// Follower reads the stream of updates from one broker at a time. Its exported methods are safe for concurrent use.
 type Follower struct {
 	config     Config
 	ledger     *ledger.Ledger
@@ -72,18 +72,18 @@ type Follower struct {
 	sentForm   sentForm                     // only the goroutine that sends reports uses it
 
 	shippers sync.WaitGroup
-	shipping chan struct{} // full while one of them runs
+	shipping chan struct{} // a semaphore, so that only one shipPieces runs at a time
 
-	readiness atomic.Pointer[statement.Report] // the newest that was submitted; nil: none
-	tally     atomic.Pointer[statement.Proof]  // the newest; nil: none
+	readiness atomic.Pointer[statement.Report] // the last readiness report submitted, or nil
+	tally     atomic.Pointer[statement.Proof]  // the newest signed count of reports, or nil
 
 	// Only the goroutine of follow uses the rest.
 	receiver     *ledger.Receiver
-	position     *uint64 // after which the next stream begins; nil: at the beginning
-	skipBrokers  int     // how many brokers were left since the start
+	position     *uint64 // audit log index after which the next stream starts; nil to start over
+	skipBrokers  int     // how many times this agent has moved on to another broker
 	rival        rival
-	enrolAgainAt time.Duration // boottime before which a host that brokers forgot does not enrol again
-	poolRefusal  error         // why not, in a pool
+	enrolAgainAt time.Duration // boottime before which a refused enrolment is not retried
+	poolRefusal  error         // the refusal that enrolInPool returns until then
 }
 
 // New makes a follower, which dials nothing before Run.
@@ -106,13 +106,15 @@ func (f *Follower) Run(ctx context.Context) {
 	f.shippers.Wait()
 }
 
-// Publish sends this host's state and tally over the present stream, or the next. It does not wait.
+// Publish sends this host's state and its signed count of reports over the current stream, or the next. It does not
+// block.
 func (f *Follower) Publish(state hoststate.State) {
 	state.Tally = f.tally.Load()
 	f.states.Publish(state)
 }
 
-// Connected is set at the first beat of each stream, and at a new policy. One goroutine waits for it.
+// Connected returns an event that is set at each stream's first heartbeat and at each new policy. Only one goroutine
+// may wait for it.
 func (f *Follower) Connected() clock.Event { return f.connected }
 
 // follow keeps one stream open until ctx ends or the host is removed.
@@ -121,6 +123,7 @@ func (f *Follower) follow(ctx context.Context) {
 	var logged string
 	var logAgainAt time.Duration
 	defer f.connection.stop()
+
 	for ctx.Err() == nil && !f.ledger.IsRemoved() {
 		before := f.position
 		attempt, end := context.WithCancelCause(ctx)
@@ -130,6 +133,7 @@ func (f *Follower) follow(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		f.regainContact(ctx, err)
 		if f.position != before { // a broker sent something: the next attempt comes soon
 			pauses.Reset()
@@ -140,11 +144,13 @@ func (f *Follower) follow(ctx context.Context) {
 			logged = why
 			logAgainAt = f.clock.Boot() + clock.LogPause
 		}
+
 		f.waitToDial(ctx, &pauses, err)
 	}
 }
 
-// causeOf returns the error that a refusal wraps: which key, which line, which errno. It may be nil.
+// causeOf returns the underlying error of a *broker.Error, which has details such as the key, line or errno. It may
+// return nil.
 func causeOf(err error) error {
 	var refusal *broker.Error
 	if !errors.As(err, &refusal) {
@@ -153,8 +159,8 @@ func causeOf(err error) error {
 	return refusal.Err
 }
 
-// proveTimeout limits how long the record is read before a stream is opened. That includes the wait for a handshake
-// behind other hosts: a host that gave up sooner would need two more.
+// proveTimeout limits how long the audit log is read before a stream is opened. It includes queueing behind other hosts
+// for a TLS handshake, since a host that gave up sooner would need two more handshakes.
 const proveTimeout = watch.DeadAfter
 
 func (f *Follower) route(chain policy.Chain) link.Route {
@@ -172,6 +178,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
+
 	if err := f.waitUntilUnique(ctx, client); err != nil {
 		return err
 	}
@@ -179,6 +186,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	if err := f.enrolOnce(ctx, submitter.submit); err != nil {
 		return fmt.Errorf("%w: %w", errEnrolment, err)
 	}
+
 	proveCtx, cancelProve := context.WithTimeout(ctx, proveTimeout)
 	f.receiver.ProveNewRecord(client.AuditLogOnce(proveCtx))
 	cancelProve()
@@ -188,11 +196,12 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		return err
 	}
 	defer frames.Close()
+
 	ctx, stop := context.WithCancel(ctx)
 	var sending sync.WaitGroup
 	sending.Go(func() { f.config.Reports.Send(ctx, submitter.submit) })
 	sending.Go(func() { f.fetchKeys(ctx, client) })
-	f.shippers.Go(func() { f.shipPieces(ctx, route) }) // the next stream does not wait for it, because its disk may hang
+	f.shippers.Go(func() { f.shipPieces(ctx, route) }) // not awaited before reconnecting, because the disk may hang
 	defer sending.Wait()
 	defer stop()
 
@@ -209,6 +218,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 			f.prepareNextStream(err)
 			return err
 		}
+
 		f.noteForKeys(frame)
 		if frame.CopyAt.IsValid() {
 			f.warnings.sawCopy(frame.CopyAt, f.clock.Boot())
@@ -220,6 +230,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		if isFirstBeat := f.connection.tookFrame(frame.Beat != 0, f.clock.Boot()); isFirstBeat {
 			f.connected.Set()
 		}
+
 		f.position = frames.Position()
 		if frame.Policy != nil && f.ledger.Chain().Ref() != chain.Ref() && stream.HasList() {
 			now := f.ledger.Chain()
@@ -232,7 +243,8 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	}
 }
 
-// prepareNextStream decides what the next stream begins with: the whole list again, or another broker.
+// prepareNextStream decides from the error whether the next stream fetches the whole list of grants again, or uses
+// another broker.
 func (f *Follower) prepareNextStream(why error) {
 	switch {
 	case errors.Is(why, ledger.ErrStartOver):
@@ -242,8 +254,8 @@ func (f *Follower) prepareNextStream(why error) {
 	}
 }
 
-// How many frames of a broker are handled at once, and then per second. A list of live grants fits into the burst, and
-// revocations never come this fast.
+// The rate limit for a broker's frames. The list of active grants fits into the burst, and revocations never come this
+// fast.
 const (
 	frameBurst      = 4096
 	framesPerSecond = 50
@@ -268,7 +280,7 @@ func (l frameLimiter) wait(ctx context.Context) {
 	}
 }
 
-// Findings returns what is wrong with this host's connection to the brokers, and through them to providers.
+// Findings returns the problems with this host's connection to the brokers and, through them, to identity providers.
 func (f *Follower) Findings() []finding.Finding {
 	return slices.Concat(f.warnings.list(f.clock.Boot()), f.warnings.ceiling(f.clock.Now()), f.disconnected(), f.providerFindings())
 }

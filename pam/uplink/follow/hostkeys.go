@@ -10,16 +10,16 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// People's ssh clients know this host by the keys in its enrolment and need no prompt. When root changes the keys of
-// sshd, with ssh-keygen, sshd_config and a reload, this host reports the new ones under its identity. Nobody else can
-// do that, and nobody has to confirm it.
+// Users' ssh clients verify this host by the keys in its enrolment, without a prompt. When root changes sshd's keys,
+// the host reports the new ones, signed with its identity key. Nobody else can do that, so nobody has to confirm the
+// change.
 
 // keysPause is the time between two checks of the keys that sshd uses.
 const keysPause = 2 * time.Second
 
 type reportedKeys struct {
 	Keys []statement.Key `json:"keys"`
-	// of the brokers that took the keys: after a restore, brokers may know only older ones
+	// Epoch is the brokers' epoch when the keys were reported. After a restore, the brokers may know only older keys.
 	Epoch uint64 `json:"epoch"`
 }
 
@@ -39,6 +39,7 @@ func (f *Follower) reportNewHostKeys(ctx context.Context) {
 	if !f.spool.Has(storage.EnrolledFile) || f.ledger.IsRemoved() {
 		return
 	}
+
 	keys, err := f.config.HostKeys(ctx)
 	if err != nil {
 		if ctx.Err() == nil && !f.throttle.Recently("host keys\x00"+err.Error(), clock.LogPause) {
@@ -46,10 +47,12 @@ func (f *Follower) reportNewHostKeys(ctx context.Context) {
 		}
 		return
 	}
+
 	current := reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch}
 	if last := f.savedHostKeys(); last.Epoch == current.Epoch && slices.Equal(last.Keys, current.Keys) {
 		return
 	}
+
 	f.config.Reports.Put(statement.Report{What: statement.HostKeysChanged, Service: "pim-hostd", At: f.clock.Now(), HostKeys: keys})
 	f.config.Reports.Flush()
 	var fingerprints []string

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// poolHint is the cure for an enrolment in a pool that brokers refuse.
+// poolHint says how to fix a pool enrolment that the brokers refuse.
 const poolHint = "pim-hostd enrol --pool --renew; or replace this machine"
 
 func (f *Follower) isInPool() bool { return f.ledger.Enrolment().TokenBody.Pool != "" }
 
-// enrolInPool is enrol, but asks brokers that refuse only once in enrolAgainPause: each refusal stays in their record,
-// and a full pool refuses many machines.
+// enrolInPool is like enrol, but waits enrolAgainPause after a refusal before it tries again. Each refusal stays in the
+// audit log, and a full pool refuses many machines.
 func (f *Follower) enrolInPool(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	if f.clock.Boot() < f.enrolAgainAt {
 		return f.poolRefusal
@@ -29,8 +29,8 @@ func (f *Follower) enrolInPool(ctx context.Context, submit func(context.Context,
 	return err
 }
 
-// returnToPool enrols a host that brokers dropped while it was cut off. Its sessions go on: its next stream begins with
-// the whole list of grants, and so ends what was revoked meanwhile.
+// returnToPool enrols a host again that the brokers dropped while it was unreachable. Its sessions continue, because
+// its next stream starts with the whole list of grants, which ends any that were revoked meanwhile.
 func (f *Follower) returnToPool(ctx context.Context, client *link.Client) {
 	f.position = nil
 	err := f.handInPolicies(ctx, client)
@@ -40,6 +40,7 @@ func (f *Follower) returnToPool(ctx context.Context, client *link.Client) {
 	if err == nil || broker.KindOf(err) == broker.Unavailable {
 		return
 	}
+
 	f.ledger.RevokeAll(unknownHostReason)
 	f.allowNewToken()
 	hint := poolHint

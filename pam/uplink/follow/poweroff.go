@@ -9,11 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Every host of a pool ends by falling silent. Its last report tells a machine that was powered off from one that is cut
-// off, and may still hold reports.
+// Every pool host eventually goes silent. A final report lets the brokers distinguish a machine that was powered off
+// from one that is unreachable and may still hold unsent reports.
 
-// ReportPowerOff sends the waiting reports of a pool's host, and then a last one, if isPoweringOff says that the machine
-// is. Call it after Run has returned, when nothing else reports any more. It gives up when ctx ends.
+// ReportPowerOff sends a pool host's queued reports and then a final one, if isPoweringOff returns true. Call it after
+// Run has returned, when nothing else creates reports. It gives up when ctx ends.
 func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(context.Context) bool) error {
 	ready := f.readiness.Load()
 	if !f.isInPool() || ready == nil || !f.connection.wasSynced() || !isPoweringOff(ctx) {
@@ -43,6 +43,7 @@ func (f *Follower) sendLast(ctx context.Context, last statement.Report) error {
 		return err
 	}
 	defer client.Close()
+
 	s := f.newSubmitter(client)
 	s.tookBeat(int(f.ledger.BrokerRules()))
 	ctx, stop := context.WithCancel(ctx)
@@ -50,7 +51,8 @@ func (f *Follower) sendLast(ctx context.Context, last statement.Report) error {
 	sending.Go(func() { f.config.Reports.Send(ctx, s.submit) })
 	defer sending.Wait()
 	defer stop()
-	if err := f.awaitSent(ctx); err != nil { // or the last report could overtake them
+
+	if err := f.awaitSent(ctx); err != nil { // wait first, or the final report could overtake the queued ones
 		return err
 	}
 	last.What = statement.HostReady

@@ -24,50 +24,55 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// When this host fetches a provider's keys. It looks after each frame, so the beats of its broker are its timer.
+// Timing for fetching an identity provider's keys. The host checks what is due after each frame, so the broker's
+// heartbeats act as its timer.
 const (
-	// refreshAfter is the age from which a dossier makes the host fetch. The dossier does not wait for that.
+	// refreshAfter is the age of the keys from which a new grant proof triggers a fetch. The proof does not wait for
+	// it.
 	refreshAfter = time.Hour
-	// renewAfter is the age at which a host fetches unasked if a role here rests on the provider. So a login right after
-	// an approval waits for no provider, and an outage finds a copy with hours left.
+	// renewAfter is the age at which the keys are fetched in advance, if a role on this host depends on the provider. A
+	// login right after an approval then need not wait for the provider, and if the provider goes down, the cached keys
+	// are valid for hours more.
 	renewAfter  = ledger.KeysLife / 2
-	renewSpread = 30 * time.Second // a revision that adds a provider reaches all hosts at once
+	renewSpread = 30 * time.Second // jitter, since a revision that adds a provider reaches all hosts at once
 
-	// A rotation just after a fetch is followed at once, and a broker cannot make hosts flood the provider.
+	// The rate limit for fetches. The burst lets a host follow a key rotation right after a fetch, and the rate keeps a
+	// broker from making hosts flood the provider.
 	fetchBurst = 3
 	fetchEvery = time.Minute
 
 	firstFetchPause = 5 * time.Second  // after a fetch that did not help; it doubles
-	lastFetchPause  = 10 * time.Minute // but fetchEvery while a dossier waits for a provider that is down
+	lastFetchPause  = 10 * time.Minute // the longest pause; only fetchEvery while a grant proof waits for a provider that is down
 
 	// unlistedAfter is how long a new key may take to show at all of a provider's servers.
 	unlistedAfter = 30 * time.Second
 )
 
-// providers is how the fetches of each issuer's keys went.
+// providers tracks the key fetches of all identity providers.
 type providers struct {
-	wake clock.Event // has fetchKeys look at what is due
+	wake clock.Event // wakes fetchKeys to start the fetches that are due
 
 	mu        sync.Mutex // guards the rest, and is held while the ledger is asked
 	byName    map[statement.IssuerName]*provider
 	fetched   chan struct{} // closed when the next fetch ends; nil: nobody waits
-	succeeded time.Duration // boottime at which the last fetch ended well
+	succeeded time.Duration // boottime of the last successful fetch
 }
 
-// provider is the fetches from one address. Its times are boottimes.
+// provider tracks the fetches from one key source. Its times are boottimes.
 type provider struct {
 	from      policy.KeySource
 	limit     *rate.Limiter
 	isRunning bool
-	isAsked   bool // a dossier that rests on it has arrived, or somebody was refused, since the last fetch began
-	misses    int  // fetches in a row that failed, or left a dossier waiting
+	isAsked   bool // a grant proof or a refused user has needed the keys since the last fetch began
+	misses    int  // consecutive fetches that failed or left a grant proof waiting
 	retryAt   time.Duration
-	renewAt   time.Duration // before which it is not fetched unasked
-	failure   error         // of the last fetch
+	renewAt   time.Duration // the earliest time for a routine renewal
+	failure   error         // the error of the last fetch
 	unlisted  broker.GrantID
 }
 
-// of returns the state of an issuer, which begins anew when the policy moves its keys. The caller holds mu.
+// of returns the state of an identity provider, which is reset when the policy changes its key source. The caller holds
+// mu.
 func (ps *providers) of(name statement.IssuerName, doc *policy.Document, now time.Duration) *provider {
 	from := doc.Issuers[name].KeySource()
 	if p := ps.byName[name]; p == nil || p.from != from {
@@ -77,7 +82,8 @@ func (ps *providers) of(name statement.IssuerName, doc *policy.Document, now tim
 	return ps.byName[name]
 }
 
-// noteForKeys takes note of a frame that the ledger has taken.
+// noteForKeys wakes fetchKeys after the ledger has handled a frame, and requests the keys that the frame's grant proof
+// depends on.
 func (f *Follower) noteForKeys(frame watch.Frame) {
 	var issuers []statement.IssuerName
 	if frame.Dossier != nil && frame.Dossier.Ended == nil {
@@ -95,8 +101,8 @@ func (f *Follower) askForKeys(issuers ...statement.IssuerName) {
 	f.providers.wake.Set()
 }
 
-// fetchKeys starts the fetches that are due through a stream's session, until ctx ends. Each has a goroutine, so that a
-// provider that is down holds up no other.
+// fetchKeys starts the fetches that are due, using client, until ctx ends. Each runs in its own goroutine, so that a
+// provider that is down does not delay the others.
 func (f *Follower) fetchKeys(ctx context.Context, client *link.Client) {
 	var fetches sync.WaitGroup
 	defer fetches.Wait()
@@ -111,9 +117,11 @@ func (f *Follower) beginDueFetches() map[statement.IssuerName]*provider {
 	ps := &f.providers
 	doc := f.ledger.Chain().Current()
 	now := f.clock.Boot()
+
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	maps.DeleteFunc(ps.byName, func(name statement.IssuerName, _ *provider) bool { return doc.Issuers[name].KeysURL == "" })
+
 	due := map[statement.IssuerName]*provider{}
 	for name, issuer := range doc.Issuers {
 		if issuer.KeysURL == "" {
@@ -123,6 +131,7 @@ func (f *Follower) beginDueFetches() map[statement.IssuerName]*provider {
 		age := f.ledger.KeysAge(name)
 		waiting := f.waitingFor(name)
 		f.noteUnlisted(name, p, waiting, now-age)
+
 		p.isAsked = p.isAsked && (len(waiting) > 0 || age > refreshAfter)
 		isWanted := len(waiting) > 0 || p.failure != nil || (age > renewAfter && now >= p.renewAt && f.restsOn(doc, name))
 		if !p.isRunning && (p.isAsked || (isWanted && now >= p.retryAt)) && p.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
@@ -134,7 +143,7 @@ func (f *Follower) beginDueFetches() map[statement.IssuerName]*provider {
 	return due
 }
 
-// waitingFor returns the dossiers that wait for an issuer's keys, the one that came first in front.
+// waitingFor returns the grant proofs that are waiting for an identity provider's keys, oldest first.
 func (f *Follower) waitingFor(name statement.IssuerName) []ledger.Waiting {
 	found := slices.DeleteFunc(f.ledger.WaitingForKeys(), func(w ledger.Waiting) bool { return w.Issuer != name })
 	slices.SortFunc(found, func(a, b ledger.Waiting) int {
@@ -143,7 +152,7 @@ func (f *Follower) waitingFor(name statement.IssuerName) []ledger.Waiting {
 	return found
 }
 
-// restsOn reports whether a role that reaches this host may need an issuer's tokens.
+// restsOn reports whether any role that applies to this host may need tokens from the identity provider.
 func (f *Follower) restsOn(doc *policy.Document, issuer statement.IssuerName) bool {
 	host := f.ledger.Host()
 	for name, role := range doc.Roles {
@@ -156,7 +165,8 @@ func (f *Follower) restsOn(doc *policy.Document, issuer statement.IssuerName) bo
 	return false
 }
 
-// noteUnlisted raises the alarm if the provider has answered well after a dossier came, and did not list its key.
+// noteUnlisted raises an alert if a grant proof's signing key is still missing from keys that were fetched at least
+// unlistedAfter after the proof arrived.
 func (f *Follower) noteUnlisted(name statement.IssuerName, p *provider, waiting []ledger.Waiting, fetchedAt time.Duration) {
 	var grant broker.GrantID
 	waiting = slices.DeleteFunc(slices.Clone(waiting), func(w ledger.Waiting) bool { return !w.LacksKey })
@@ -175,11 +185,12 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 	ps := &f.providers
 	now := f.clock.Boot()
 	isAwaited := len(f.waitingFor(name)) > 0
+
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	defer ps.wake.Set()
 	p.isRunning = false
-	if ctx.Err() != nil { // the stream has ended, and the next one fetches
+	if ctx.Err() != nil { // the stream has ended, so fetch again on the next one
 		p.isAsked = true
 		return
 	}
@@ -189,6 +200,7 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 		f.log.Info("fetched an identity provider's keys", "issuer", name)
 		ps.succeeded = now
 	}
+
 	pause := backoff.Pauses{First: firstFetchPause, Max: lastFetchPause}.After(p.misses)
 	if err != nil && isAwaited {
 		pause = min(pause, fetchEvery)
@@ -199,37 +211,41 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 	}
 	p.failure = err
 	p.retryAt = now + pause
+
 	if ps.fetched != nil {
 		close(ps.fetched)
 		ps.fetched = nil
 	}
 }
 
-// awaitKeys is CatchUp for a host that may have the dossier, and not its keys: it has them fetched, and waits for that.
-// It reports whether keys have come just now.
+// awaitKeys is the part of CatchUp for grant proofs that lack identity provider keys. It requests a fetch, waits for
+// it, and reports whether keys may have just arrived.
 func (f *Follower) awaitKeys(ctx context.Context) bool {
 	ps := &f.providers
-	since := f.clock.Boot() - time.Second // a fetch may have ended since the caller judged
+	since := f.clock.Boot() - time.Second // a fetch may have finished since the caller's access check
+
 	ps.mu.Lock()
 	if ps.fetched == nil {
 		ps.fetched = make(chan struct{})
 	}
 	fetched := ps.fetched
 	ps.mu.Unlock()
+
 	if waiting := f.ledger.WaitingForKeys(); len(waiting) > 0 {
 		for _, w := range waiting {
 			f.askForKeys(w.Issuer)
 		}
 		clock.Await(ctx, fetched)
 	}
+
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	isRunning := slices.ContainsFunc(slices.Collect(maps.Values(ps.byName)), func(p *provider) bool { return p.isRunning })
-	return ps.succeeded > since || isRunning // one that still runs may have given the ledger its keys
+	return ps.succeeded > since || isRunning // a running fetch may already have given the ledger its keys
 }
 
-// providerFindings says which provider's keys this host lacks. No finding fails a part of grants: those by listed keys
-// work as ever.
+// providerFindings returns findings about identity provider keys that this host lacks. None of them marks grants as
+// failing, because grants signed with keys listed in the policy still work.
 func (f *Follower) providerFindings() (found []finding.Finding) {
 	f.providers.mu.Lock()
 	defer f.providers.mu.Unlock()
@@ -244,6 +260,7 @@ func (f *Follower) providerFindings() (found []finding.Finding) {
 		if p.failure == nil {
 			continue
 		}
+
 		effect := "new grants that rely on it are on hold"
 		if left := ledger.KeysLife - f.ledger.KeysAge(name); left > 0 {
 			effect = fmt.Sprintf("the cached keys are valid for less than %d h", left/time.Hour+1)

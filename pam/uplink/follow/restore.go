@@ -11,11 +11,11 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// A backup lacks what happened after it. So restored brokers may have keys that this host does not know, or may not
-// know this host. And this host gives them back what it has of the time in between: its reports of break-glass and
-// console entries, and policy revisions.
+// Brokers that were restored from a backup lack everything that happened after it. They may use keys that this host
+// does not know, or may not know this host. The host resends what it still has from the lost period: policy revisions,
+// and its reports of break-glass and console sessions.
 
-// regainContact does what it can about an error that dialling again does not cure.
+// regainContact tries to recover from errors that reconnecting alone cannot fix.
 func (f *Follower) regainContact(ctx context.Context, why error) {
 	if isRefusedEnrolment(why) {
 		f.allowNewToken()
@@ -23,13 +23,15 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 	if !link.IsWrongBroker(why) && !link.IsUnknownHost(why) {
 		return
 	}
+
 	chain := f.ledger.Chain()
 	client, err := f.config.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker},
 		f.ledger.Enrolment().Identity)
 	if err != nil {
-		return // followOnce has the same error
+		return // followOnce will get the same error
 	}
 	defer client.Close()
+
 	if link.IsUnknownHost(why) {
 		f.enrolAgain(ctx, client)
 		return
@@ -37,9 +39,9 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 	client.UnverifiedPolicies(ctx, chain.Ref().Revision, f.receiver.TakeStewardsPolicies)
 }
 
-// reportLostEntries reports again the entries that a restore's backup lacks. Their reviews came later still, so they
-// are unreviewed in the restored record. The new reports are on disk before the old ones are removed. known is this
-// host's epoch before the restore.
+// reportLostEntries reports again the break-glass and console sessions that the restored backup lacks. Their reviews
+// were lost too, so they appear as unreviewed in the restored audit log. The new reports are saved before the old ones
+// are removed. known is this host's epoch before the restore.
 func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 	all, err := f.spool.ListSubmitted()
 	var lost []storage.LogPosition
@@ -54,6 +56,7 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 			f.config.Reports.Put(report)
 		}
 	}
+
 	f.config.Reports.Flush()
 	for _, at := range lost {
 		f.spool.DropSubmitted(at)
@@ -63,7 +66,7 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 	}
 }
 
-// mayBeLost reports whether a restored record may lack a report. When in doubt it says yes.
+// mayBeLost reports whether the restored audit log may lack a report. When in doubt, it returns true.
 func mayBeLost(at storage.LogPosition, restore statement.Restore, known uint64) bool {
 	end, said := restore.BackupEnd()
 	if !said {
@@ -76,8 +79,9 @@ func mayBeLost(at storage.LogPosition, restore statement.Restore, known uint64) 
 	return missedARestore || end.Lacks(at.Epoch, at.Index+1)
 }
 
-// handInPolicies submits the policy revisions that this host follows and the brokers lack. The stewards' signatures
-// prove them. Without them brokers take no report of this host, and stewards might sign the same number twice.
+// handInPolicies submits the policy revisions that this host has and the brokers lack. The stewards' signatures
+// authenticate them. Until the brokers have these revisions, they accept no report from this host, and stewards might
+// sign the same revision number twice.
 func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) error {
 	chain := f.ledger.Chain()
 	held := chain.Ref().Revision
@@ -90,6 +94,7 @@ func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) erro
 			break
 		}
 	}
+
 	for revision := held + 1; revision <= chain.Ref().Revision; revision++ {
 		if _, err := client.Submit(ctx, chain.Proof(revision)); err != nil {
 			err = fmt.Errorf("the brokers do not have policy revision %d, and refuse to accept it from this host: %w", revision, err)

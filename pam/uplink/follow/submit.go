@@ -14,27 +14,28 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// A report waits on disk in the form that release 0.3.0 reads, and gets the fields of rules 7 only when it is sent. So
-// it can still be delivered after the host is upgraded or downgraded, and after the rules are raised or restored.
+// A report is queued on disk in the form that release 0.3.0 reads, and gets the fields of rules version 7 only when it
+// is sent. So it can still be delivered after the host is upgraded or downgraded, and after the rules version is raised
+// or restored.
 
-// fieldRules is the version of the rules from which brokers accept a report with fields for its facts.
+// fieldRules is the first rules version in which brokers accept reports with structured fields.
 const fieldRules = 7
 
-// submitter submits this host's statements over one connection.
+// submitter submits this host's signed messages over one connection.
 type submitter struct {
 	follower *Follower
 	client   *link.Client
 
-	epochKnown   chan struct{} // closed at the stream's first beat: by then the broker has shown its epoch and rules
+	epochKnown   chan struct{} // closed at the first heartbeat, when the broker's epoch and rules are known
 	firstBeat    sync.Once
-	rules        atomic.Int64 // of the latest beat
+	rules        atomic.Int64 // the rules version in the latest heartbeat
 	policiesSent bool         // the brokers have every policy revision of this host
 }
 
 // sentForm is the form in which a report was sent last. If the answer is lost, the report must be sent again in the
 // same form, whatever the rules are by then: brokers recognise a repeated report by its bytes.
 type sentForm struct {
-	report     statement.Hash // without fields
+	report     statement.Hash // hash of the report without its structured fields
 	withFields bool
 }
 
@@ -42,7 +43,7 @@ func (f *Follower) newSubmitter(client *link.Client) *submitter {
 	return &submitter{follower: f, client: client, epochKnown: make(chan struct{})}
 }
 
-// tookBeat is called after each beat that the ledger took without an error.
+// tookBeat is called after each heartbeat that the ledger accepted.
 func (s *submitter) tookBeat(rules int) {
 	s.rules.Store(int64(rules))
 	s.firstBeat.Do(func() {
@@ -51,16 +52,17 @@ func (s *submitter) tookBeat(rules int) {
 	})
 }
 
-// submit submits a statement. A report waits for the first beat if its form depends on the rules, or if it is about a
-// break-glass or console session. The latter is saved with its position in the audit log. One goroutine calls submit at
-// a time.
+// submit submits a signed message. A report waits for the first heartbeat if its form depends on the rules version, or
+// if it is about a break-glass or console session. The latter is saved with its position in the audit log. Only one
+// goroutine may call submit at a time.
 func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	f := s.follower
-	opened, _ := statement.Open(p) // if it does not open, the broker says why
+	opened, _ := statement.Open(p) // if the message is invalid, the broker reports why
 	report, _ := opened.Body.(statement.Report)
 	if report.What == statement.HostReady {
 		f.readiness.Store(&report)
 	}
+
 	hasFacts := report.WithFields().HasFields()
 	isEntry := report.What.Entry()
 	if hasFacts || isEntry {
@@ -70,6 +72,7 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 			return ctx.Err()
 		}
 	}
+
 	epoch := f.ledger.Snapshot().Epoch.Epoch
 	var index uint64
 	var err error
@@ -78,6 +81,7 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	} else {
 		index, err = s.send(ctx, p)
 	}
+
 	if err == nil && isEntry {
 		if err := f.spool.PutSubmitted(storage.LogPosition{Epoch: epoch, Index: index}, p); err != nil {
 			f.log.Error("cannot save the report of a break-glass or console session; restoring the brokers from a "+
@@ -98,13 +102,14 @@ func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Repor
 	if err != nil {
 		return plain, 0, broker.Refusef(broker.Unavailable, "", "cannot sign a report with this host's identity key: %v", err)
 	}
+
 	form := &s.follower.sentForm
 	if form.report != plain.Hash() {
 		*form = sentForm{report: plain.Hash(), withFields: s.rules.Load() >= fieldRules}
 	}
 	if form.withFields {
-		// The fields may not fit into a message. Brokers call them invalid after a restore to older rules. And they see a
-		// conflict if the agent sent this report without them before it restarted.
+		// Fall back to the plain form if the fields make the message too large, if the brokers were restored to older
+		// rules (Invalid), or if the agent sent the plain form before it restarted (Conflict).
 		if full, unfit := statement.Sign(report.WithFields(), signer); unfit == nil {
 			index, err = s.send(ctx, full)
 			if kind := broker.KindOf(err); kind != broker.Invalid && kind != broker.Conflict {
@@ -113,6 +118,7 @@ func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Repor
 		}
 		form.withFields = false
 	}
+
 	index, err = s.send(ctx, plain)
 	return plain, index, err
 }
@@ -122,7 +128,7 @@ func (s *submitter) send(ctx context.Context, p statement.Proof) (uint64, error)
 	f := s.follower
 	known := f.ledger.Snapshot()
 	index, err := s.client.Submit(ctx, p)
-	// Brokers that lack the revision which a statement names answer that they are unavailable.
+	// Brokers answer Unavailable if they lack the policy revision that a message refers to.
 	isNewerThanRestore := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
 	mayLackPolicy := isNewerThanRestore || f.ledger.DoubtsAuditLog()
 	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesSent {

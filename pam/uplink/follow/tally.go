@@ -14,7 +14,7 @@ import (
 // backlogAfter is how long reports must have been waiting to count as a backlog. A busy host often has one on its way.
 const backlogAfter = 3 * hoststate.Every
 
-// tallier decides when a host signs a new tally. Times are boottimes.
+// tallier decides when the host signs a new tally, which is its count of the reports sent so far. Times are boottimes.
 type tallier struct {
 	tally        hoststate.Tally
 	isWaiting    bool
@@ -29,10 +29,12 @@ func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, i
 		t.waitingSince = boot
 	}
 	t.isWaiting = isWaiting
+
 	if isWaiting {
 		t.tally.Backlog = boot-t.waitingSince >= backlogAfter
 		return t.tally.Backlog && !hadBacklog
 	}
+
 	t.tally = (hoststate.Tally{At: now, Last: last})
 	if !hadBacklog && boot < t.signAt {
 		return false
@@ -41,11 +43,12 @@ func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, i
 	return true
 }
 
-// keepTally signs the tallies that Publish sends, until ctx ends. It runs by itself because the queue may wait for a disk.
+// keepTally signs the tallies that Publish sends, until ctx ends. It has its own goroutine, because checking the report
+// queue may block on the disk.
 func (f *Follower) keepTally(ctx context.Context) {
 	var t tallier
 	for ctx.Err() == nil {
-		last := f.config.Reports.LastNumber() // first, so that the report has had its answer if the queue is empty
+		last := f.config.Reports.LastNumber() // read first, so that an empty queue proves this report was answered
 		if t.observe(f.clock.Now(), f.clock.Boot(), last, f.config.Reports.HasWaiting()) {
 			if err := f.signTally(t.tally); err != nil {
 				f.log.Error("cannot sign the tally of reports; audits of this host will be incomplete", "error", err)

@@ -17,10 +17,10 @@ import (
 type warnings struct {
 	mu         sync.Mutex // guards the fields below
 	byID       map[finding.ID]finding.Finding
-	copyAt     netip.Addr    // of the machine that last showed a broker this host's identity
+	copyAt     netip.Addr    // address of the last clone that presented this host's identity
 	copySeenAt time.Duration // boottime
 
-	ceilingUntil statement.Time // of the latest heartbeat
+	ceilingUntil statement.Time // until when reports are over the daily limit, from the latest heartbeat
 }
 
 func (w *warnings) set(f finding.Finding) {
@@ -51,7 +51,7 @@ func (w *warnings) sawCeiling(until statement.Time) {
 	w.ceilingUntil = until
 }
 
-// ceiling has a finding while the brokers refuse this host's reports.
+// ceiling returns a finding while the brokers refuse this host's reports because of its daily limit.
 func (w *warnings) ceiling(now statement.Time) []finding.Finding {
 	w.mu.Lock()
 	defer w.mu.Unlock()

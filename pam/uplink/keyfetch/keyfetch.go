@@ -66,6 +66,7 @@ func receivePipe(agent *net.UnixConn) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	messages, err := unix.ParseSocketControlMessage(control[:length])
 	if err != nil || len(messages) != 1 {
 		return nil, errors.Join(err, errors.New("the call has no file descriptor"))

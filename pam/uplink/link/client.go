@@ -21,12 +21,12 @@ type Client struct {
 	uplink  Uplink
 	session string
 	brokers int
-	opened  *conn         // the session lasts as long as it does
+	opened  *conn         // the OpOpen connection; closing it ends the session
 	signed  chan struct{} // closed when signHandshakes has returned
 }
 
-// Open begins a session, in which the uplink reuses its connections to brokers. It lasts until Close or the end of ctx.
-// The uplink shows brokers the identity, which may be nil, but gets only its public half.
+// Open starts a session, in which the uplink reuses its connections to the brokers. It lasts until Close or the end of
+// ctx. The uplink authenticates with identity, which may be nil, but receives only the public key.
 func (u Uplink) Open(ctx context.Context, route Route, identity crypto.Signer) (*Client, error) {
 	call := Call{Op: OpOpen, Route: route}
 	if identity != nil {
@@ -35,15 +35,18 @@ func (u Uplink) Open(ctx context.Context, route Route, identity crypto.Signer) (
 			return nil, err
 		}
 	}
+
 	opened, err := u.dial(ctx, call)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Client{uplink: u, brokers: len(route.Brokers), opened: opened, signed: make(chan struct{})}
 	if err := decodeDone(opened, maxShort, localTimeout, &c.session); err != nil {
 		opened.close()
 		return nil, err
 	}
+
 	go func() {
 		defer close(c.signed)
 		if identity != nil {
@@ -59,13 +62,13 @@ func (c *Client) Close() {
 	<-c.signed
 }
 
-// Submit files one signed statement, and returns its index in the record. Filing it again is harmless: do that after an
-// unavailable error, whose outcome is unknown.
+// Submit submits a signed message, and returns its index in the audit log. It is idempotent, so retry after an
+// Unavailable error, whose outcome is unknown.
 func (c *Client) Submit(ctx context.Context, p statement.Proof) (uint64, error) {
 	return callFor[uint64](ctx, c, Call{Op: OpSubmit, Statement: p}, maxShort)
 }
 
-// PutPiece hands the JSON of a recording's piece to the brokers. Handing it in again is harmless.
+// PutPiece sends the JSON of a recording chunk to the brokers. It is idempotent.
 func (c *Client) PutPiece(ctx context.Context, piece []byte) error {
 	_, err := callFor[struct{}](ctx, c, Call{Op: OpPutPiece, Piece: piece}, maxShort)
 	return err
@@ -74,10 +77,10 @@ func (c *Client) PutPiece(ctx context.Context, piece []byte) error {
 // revisions is a list of proofs that is checked while it is decoded, so that millions of empty ones take no memory.
 type revisions []statement.Proof
 
-// maxRevisions bounds a list of tiny proofs. A signed policy has over 1 KiB, so no true chain reaches it.
+// maxRevisions guards against a huge list of tiny proofs. A signed policy is over 1 KiB, so no real list reaches it.
 const maxRevisions = maxPolicies >> 10
 
-// UnmarshalJSONFrom stops at the first element that is no proof.
+// UnmarshalJSONFrom decodes the list, and fails at the first element that is not a valid proof.
 func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	if begin, err := from.ReadToken(); err != nil || begin.Kind() != '[' {
 		return cmp.Or(err, errors.New("not a list of policy revisions"))
@@ -91,6 +94,7 @@ func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 		if err != nil {
 			return err
 		}
+
 		*r = append(*r, proof)
 		if len(*r) > maxRevisions {
 			return fmt.Errorf("more than %d policy revisions", maxRevisions)
@@ -100,13 +104,13 @@ func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	return err
 }
 
-// Policies returns the policy revisions after one, in order. They may be packed.
+// Policies returns the policy revisions after the given one, in order. They may be packed.
 func (c *Client) Policies(ctx context.Context, after uint64) ([]statement.Proof, error) {
 	return callFor[revisions](ctx, c, Call{Op: OpPolicies, After: &after}, maxPolicies)
 }
 
-// UnverifiedPolicies is Policies of whoever answers at each broker's address, with any key. It is for a host whose
-// policy is so old that it knows no broker's key.
+// UnverifiedPolicies is like Policies, but asks the server at each broker's address without verifying its key. It is
+// for a host whose policy is so old that it knows no broker's current key.
 func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func([]statement.Proof)) {
 	conn, err := c.dial(ctx, Call{Op: OpUnverifiedPolicies, After: &after})
 	if err != nil {
@@ -180,8 +184,8 @@ func decodeDone[Result any](c *conn, limit int, timeout time.Duration, into *Res
 	return nil
 }
 
-// KeyPipe returns a connection to the uplink whose further bytes a broker carries to and from an issuer's provider.
-// Either of them may lead it elsewhere. Root reads nothing of it: the caller passes it to KeyFetcher.Fetch, and closes it.
+// KeyPipe returns a connection that the uplink and a broker tunnel to an identity provider. Either of them could
+// redirect it, so the agent reads nothing from it. The caller passes it to KeyFetcher.Fetch, and closes it.
 func (c *Client) KeyPipe(ctx context.Context, issuer statement.IssuerName) (*net.UnixConn, error) {
 	conn, err := c.dial(ctx, Call{Op: OpKeyPipe, Issuer: issuer})
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker"
 )
 
-// How long root waits for the uplink.
+// How long the agent waits for the uplink.
 const (
-	localTimeout = 5 * time.Second  // for what needs no broker; systemd may have to start the uplink first
+	localTimeout = 5 * time.Second  // for steps without a broker; systemd may have to start the uplink first
 	callTimeout  = 20 * time.Second // for a call to brokers; the uplink gives up after 15 s
 )
 
@@ -27,8 +27,8 @@ type Uplink struct {
 type conn struct {
 	socket net.Conn
 	close  func()
-	detach func() bool       // the end of the call's context no longer closes it
-	failed func(error) error // makes the caller's error of a failed read or write
+	detach func() bool       // keeps the connection open after the call's context ends
+	failed func(error) error // converts a read or write error for the caller
 }
 
 // dial connects and sends a call. The connection is closed when ctx ends.
@@ -39,12 +39,14 @@ func (u Uplink) dial(ctx context.Context, call Call) (*conn, error) {
 		}
 		return down(err)
 	}
+
 	call.Version = Version
 	call.Proxy = u.Proxy
 	body, err := json.Marshal(call)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the call %s: %w", call.Op, err)
 	}
+
 	socket, err := (&net.Dialer{Timeout: localTimeout}).DialContext(ctx, "unix", u.Socket)
 	if err != nil {
 		return nil, failed(err)

@@ -20,7 +20,7 @@ var ErrDown = errors.New("pim-uplink is not working")
 // DownHint is the next step after ErrDown.
 const DownHint = "systemctl restart pim-uplink.socket pim-hostd; for the cause: journalctl -u pim-uplink"
 
-// Failure is why a call to brokers failed, as the uplink tells it.
+// Failure is the uplink's description of a failed call to the brokers.
 type Failure struct {
 	Kind    broker.Kind `json:"kind"`
 	Message string      `json:"message"`
@@ -32,7 +32,7 @@ type Failure struct {
 	OnRoute     bool `json:"balancer,omitzero"`     // a proxy or a load balancer may be the cause
 }
 
-// MaxText is how many bytes of each text of a Failure count.
+// MaxText is the length in bytes to which each string of a Failure is shortened.
 const MaxText = 2048
 
 // cause is a Failure as the error that a *broker.Error wraps.
@@ -40,7 +40,7 @@ type cause Failure
 
 func (c cause) Error() string { return c.Cause }
 
-// Is makes a missing file of the record what audit.Source promises.
+// Is makes a missing audit log file match fs.ErrNotExist, as audit.Source requires.
 func (c cause) Is(target error) bool { return target == fs.ErrNotExist && c.Kind == broker.Missing }
 
 // IsWrongBroker reports whether a broker showed a key that the route does not list.

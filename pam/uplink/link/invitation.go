@@ -10,8 +10,8 @@ import (
 // maxMail is the size of a mailbox's letter and reply in JSON.
 const maxMail = 3 * invite.MaxSealed
 
-// PoliciesAt returns the policy revisions after one, from whoever answers at an address. It is for a machine that has
-// no policy yet, and so needs no session.
+// PoliciesAt returns the policy revisions after the given one, from the unverified server at an address. It is for a
+// machine that has no policy yet, and so needs no session.
 func (u Uplink) PoliciesAt(ctx context.Context, address string, after uint64) ([]statement.Proof, error) {
 	return callFor[revisions](ctx, &Client{uplink: u}, Call{Op: OpPoliciesAt, Route: Route{Address: address}, After: &after},
 		maxPolicies)

@@ -56,6 +56,7 @@ func (f KeyFetcher) call(ctx context.Context, from policy.KeySource, pipe *net.U
 	if err != nil {
 		return 0, nil, err
 	}
+
 	socket, err := new(net.Dialer).DialContext(ctx, "unix", f.Socket)
 	if err != nil {
 		return 0, nil, err
@@ -63,6 +64,7 @@ func (f KeyFetcher) call(ctx context.Context, from policy.KeySource, pipe *net.U
 	defer socket.Close()
 	stop := context.AfterFunc(ctx, func() { _ = socket.SetDeadline(time.Now()) })
 	defer stop()
+
 	var sendErr error
 	err = raw.Control(func(fd uintptr) {
 		_, _, sendErr = socket.(*net.UnixConn).WriteMsgUnix([]byte{0}, unix.UnixRights(int(fd)), nil)

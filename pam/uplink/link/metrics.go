@@ -28,17 +28,18 @@ type Sample struct {
 	Label []string `json:"label,omitzero"` // nothing, or a name and its value
 }
 
-// scrapePause is askPause for metrics, which cost more than a signature.
+// scrapePause is like askPause, but longer, because collecting metrics costs more than a signature.
 const scrapePause = 50 * time.Millisecond
 
-// ServeMetrics has the uplink listen at an endpoint, and calls scrape for each request there. It returns why that
-// ended. The uplink stores no value, so a dead or hung agent has no metrics.
+// ServeMetrics has the uplink listen at an endpoint, and calls scrape for each request there, until an error occurs.
+// The uplink caches no values, so a dead or hung agent has no metrics.
 func (u Uplink) ServeMetrics(ctx context.Context, at Endpoint, scrape func() Metrics) error {
 	c, err := u.dial(ctx, Call{Op: OpMetrics, Endpoint: at})
 	if err != nil {
 		return err
 	}
 	defer c.close()
+
 	for {
 		if _, err := c.expect(KindAsk, maxShort, 0); err != nil {
 			return err

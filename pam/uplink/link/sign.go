@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// HandshakePrefix begins what a TLS 1.3 client signs; the hash of the handshake follows (RFC 8446, 4.4.3). No statement
-// and no certificate begins so.
+// HandshakePrefix starts the data that a TLS 1.3 client signs; the hash of the handshake follows (RFC 8446, 4.4.3). No
+// signed message or certificate starts with it.
 const HandshakePrefix = spaces + spaces + "TLS 1.3, client CertificateVerify\x00"
 
-const spaces = "                                " // 32
+const spaces = "                                " // 32 spaces
 
-// askPause is the least time between two answers to the uplink's questions, so that it cannot keep root busy.
+// askPause is the minimum time between two answers to the uplink, so that it cannot keep the agent busy.
 const askPause = 5 * time.Millisecond
 
-// signHandshakes lets the uplink prove the host's identity to brokers, until the connection ends. The uplink sends only
-// the hash, and root puts the prefix before it: so no signature is good for anything but a handshake. Any other message
-// ends the session.
+// signHandshakes signs TLS handshakes for the uplink, until the connection ends. The uplink sends only the hash and the
+// agent adds the prefix, so a signature is useless for anything but a handshake. Any other message ends the session.
 func signHandshakes(c *conn, identity crypto.Signer) {
 	defer c.close()
-	var digest crypto.Hash // none: Ed25519 signs the message itself
+	var digest crypto.Hash // stays zero for Ed25519, which signs the message itself
 	if _, is := identity.(*ecdsa.PrivateKey); is {
 		digest = crypto.SHA256
 	}
+
 	for {
 		hash, err := c.expect(KindAsk, sha512.Size384, 0)
 		if err != nil || (len(hash) != sha256.Size && len(hash) != sha512.Size384) {

@@ -8,17 +8,17 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// frameTimeout is how long root waits for a frame. The uplink reports a silent broker before that.
+// frameTimeout is how long the agent waits for a frame. The uplink reports a silent broker before that.
 const frameTimeout = watch.DeadAfter + 2*time.Second
 
-// States is what a host tells its broker while a stream is open.
+// States supplies the state updates that a host sends to its broker while a stream is open.
 type States interface {
 	// WriteLines writes a line for each state, until ctx ends or a write fails.
 	WriteLines(ctx context.Context, out io.Writer) error
 }
 
-// Stream reads one watch stream. It is not safe for concurrent use, except Close. Root alone knows the position, so
-// frames that were under way when the uplink died come again in the next stream.
+// Stream reads one watch stream. It is not safe for concurrent use, except Close. Only the agent tracks the position,
+// so frames that were in transit when the uplink died are sent again in the next stream.
 type Stream struct {
 	conn   *conn
 	cancel context.CancelFunc
@@ -34,12 +34,14 @@ func (c *Client) Watch(ctx context.Context, after *uint64, states States) (*Stre
 		cancel()
 		return nil, err
 	}
+
 	s := &Stream{conn: conn, cancel: cancel, sent: make(chan struct{}), after: after}
-	_ = conn.socket.SetWriteDeadline(time.Time{}) // only that goroutine waits for an uplink that does not read
+	_ = conn.socket.SetWriteDeadline(time.Time{}) // a stalled uplink blocks only the goroutine below
 	go func() {
 		defer close(s.sent)
 		_ = states.WriteLines(ctx, conn.socket) // Next reports a broken connection
 	}()
+
 	if _, err := conn.expect(KindDone, maxShort, c.eachBrokerTimeout()); err != nil {
 		s.Close()
 		return nil, err
@@ -47,7 +49,7 @@ func (c *Client) Watch(ctx context.Context, after *uint64, states States) (*Stre
 	return s, nil
 }
 
-// Next waits for the next frame. After an error that wraps a *watch.BadFrame the stream goes on.
+// Next waits for the next frame. The stream remains usable after an error that wraps a *watch.BadFrame.
 func (s *Stream) Next() (watch.Frame, error) {
 	line, err := s.conn.expect(KindItem, watch.MaxFrame, frameTimeout)
 	if err != nil {

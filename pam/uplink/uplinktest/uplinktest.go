@@ -21,11 +21,13 @@ func Start(t testing.TB) link.Uplink {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	at := link.Uplink{Socket: filepath.Join(dir, "sock")}
 	listener, err := net.Listen("unix", at.Socket)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error)
 	go func() { served <- new(uplink.Server).Serve(ctx, listener) }()

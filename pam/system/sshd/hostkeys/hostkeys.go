@@ -24,15 +24,14 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// Reader reads the host keys of an sshd, from its own view of its configuration. It asks sshd again only if a file
-// changed.
+// Reader reads the host keys that an sshd says it uses. It runs sshd again only if a file has changed.
 type Reader struct {
 	Server sshd.Server
 	Watch  *filewatch.Watch // for a caller that polls; may be nil
 
 	mu    sync.Mutex                  // guards the rest, for the whole of Read
 	files []string                    // the key files at the last call
-	seen  map[string]system.FileState // of the configuration and the keys, at the last call
+	seen  map[string]system.FileState // the state of the configuration and key files at the last call
 	keys  []statement.Key
 }
 
@@ -49,26 +48,29 @@ func (h *Reader) fileStates() map[string]system.FileState {
 	return states
 }
 
-// Read returns the keys, sorted. It leaves out types that statements do not accept.
+// Read returns the keys, sorted. It leaves out key types that signed messages do not support.
 func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.Watch.Changed() && h.seen != nil {
 		return h.keys, nil
 	}
+
 	now := h.fileStates() // before sshd runs, so that a change meanwhile is noticed next time
 	if maps.Equal(now, h.seen) {
 		return h.keys, nil
 	}
+
 	h.seen = nil // after an error the next call tries again
 	files, err := h.keyFiles(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var keys []statement.Key
 	for _, file := range files {
 		if info, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
-			continue // sshd names its default files, and uses those that have a key
+			continue // sshd lists all its default files, even those without a key
 		}
 		public, err := publicHalf(ctx, file)
 		if err != nil {
@@ -78,12 +80,15 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 			keys = append(keys, key)
 		}
 	}
+
 	slices.Sort(keys)
 	keys = slices.Compact(keys)
 	if len(keys) == 0 || len(keys) > statement.MaxKeys {
 		return nil, fmt.Errorf("sshd has %d host keys of supported types, but pim-ssh requires 1 to %d", len(keys), statement.MaxKeys)
 	}
-	if !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(h.files, file) }) { // all are watched
+
+	// Cache the result only if every key file was already being watched.
+	if !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(h.files, file) }) {
 		h.seen = now
 	}
 	h.files = files
@@ -91,13 +96,14 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	return keys, nil
 }
 
-// keyFiles returns the server's HostKey files. If sshd may need DNS to say so, it reads them from the configuration:
-// the agent has no network, and no Match can change them.
+// keyFiles returns the server's HostKey files. If sshd -T might need DNS, which the agent cannot reach, it reads them
+// from the configuration instead. That is safe because no Match block can change them.
 func (h *Reader) keyFiles(ctx context.Context) ([]string, error) {
 	if !h.Server.NeedsResolver() {
 		settings, err := h.Server.Settings(ctx, "root", sshd.Local())
 		return settings.All("HostKey"), err
 	}
+
 	config, err := sshd.ReadConfig(h.Server.ConfigFile())
 	var files []string
 	for _, d := range config {
