@@ -44,7 +44,8 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 			groups = append(groups, group{})
 		}
 
-		groups[at].reports, groups[at].indexes = append(groups[at].reports, r), append(groups[at].indexes, i)
+		groups[at].reports = append(groups[at].reports, r)
+		groups[at].indexes = append(groups[at].indexes, i)
 		if isRoutine {
 			ofGrant[r.Grant] = at
 			ofSession[r.Session] = at

@@ -133,8 +133,10 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	for stem, other := range w.baselines {
 		// Ended grants count as overlapping too, because no scan separates them from this grant.
 		if len(b.With) < maxWith && len(other.With) < maxWith {
-			b.With, other.With = append(b.With, stem), append(other.With, g.Stem)
-			b.others[stem], other.others[g.Stem] = other.reach, b.reach
+			b.With = append(b.With, stem)
+			other.With = append(other.With, g.Stem)
+			b.others[stem] = other.reach
+			other.others[g.Stem] = b.reach
 			w.dirty[stem] = true
 		}
 	}

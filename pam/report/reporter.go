@@ -119,7 +119,10 @@ func (r *Reporter) Close() {
 // Watch reports break-glass and console sessions, changes left behind by grants, and standing privileges until ctx
 // ends. It may take a while to return, because it waits for the programs that it has started.
 func (r *Reporter) Watch(ctx context.Context, a Agent) {
-	r.entries.agent, r.residue.agent, r.residue.escapes.agent = a, a, a
+	r.entries.agent = a
+	r.residue.agent = a
+	r.residue.escapes.agent = a
+
 	var tasks sync.WaitGroup
 	tasks.Go(func() { r.entries.run(ctx) })
 	if r.residue.Scan != nil {

@@ -285,7 +285,8 @@ func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
 		r.report(*r.sessions[i], l.Command, "")
 		r.noteMatch(l, r.sessions[i])
 		copy(r.sessions[1:], r.sessions[:i]) // shift the front of the slice, where most matches are
-		r.sessions[0], r.sessions = nil, r.sessions[1:]
+		r.sessions[0] = nil
+		r.sessions = r.sessions[1:]
 	}
 	return i >= 0
 }

@@ -50,7 +50,8 @@ var ErrNoAnswer = errors.New("cannot check which features sudo supports")
 // tests visudo, which comes from the same build, because sudo itself does not start from a process that may not change
 // its uid, such as the agent.
 func (t Tools) Probe(ctx context.Context) (Tools, error) {
-	t.Visudo, t.Cvtsudoers = t.ofSudo(t.Visudo), t.ofSudo(t.Cvtsudoers)
+	t.Visudo = t.ofSudo(t.Visudo)
+	t.Cvtsudoers = t.ofSudo(t.Cvtsudoers)
 	if err := t.check(ctx, neededSyntax); err != nil {
 		if !isRefusal(err) || t.check(ctx, "") != nil {
 			return t, fmt.Errorf("%w: %w", ErrNoAnswer, err)

@@ -249,7 +249,8 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 }
 
 func (c *chain) connect(st *stream) {
-	c.stream, st.chain = st, c
+	c.stream = st
+	st.chain = c
 	if c.Header.Number == 0 {
 		c.begin = new(st.in.Hello.Begin) // copy, since a pointer into the stream would keep its buffers alive
 	}

@@ -30,7 +30,8 @@ func (r *reader) expandAliases() {
 		r.Defaults[i].Binding = r.expand(d.Binding, scopes[r.Scopes[i]], nil)
 	}
 	for i, s := range r.Specs {
-		r.Specs[i].Users, r.Specs[i].Hosts = r.expand(s.Users, users, nil), r.expand(s.Hosts, hosts, nil)
+		r.Specs[i].Users = r.expand(s.Users, users, nil)
+		r.Specs[i].Hosts = r.expand(s.Hosts, hosts, nil)
 		for j, c := range s.Commands {
 			s.Commands[j] = sudoers.SpecCommands{Users: r.expand(c.Users, targets, nil),
 				Groups: asGroups(r.expand(c.Groups, targets, nil)), Options: c.Options, Commands: r.expand(c.Commands, commands, nil)}
