@@ -4,8 +4,8 @@
 // Everything it returns has been verified against the signed policy that the program joined with. A request is exactly
 // what its requester signed, a grant is computed from signed messages, a host has a token that an operator signed, and
 // a certificate that does not match its grant is an error. Unverified information from the brokers is in the fields of
-// type api.RequestView and api.GrantView. The package never reads flags, the environment or the terminal, and it makes
-// no access decisions: brokers and hosts do.
+// type api.RequestView and api.GrantView. The package never reads flags or the terminal, and it makes no access
+// decisions: brokers and hosts do.
 //
 // A program joins once, with the signed policy file from a steward, and connects from then on:
 //
