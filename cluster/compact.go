@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/cluster/storage"
 )
@@ -50,7 +51,7 @@ func (n *Node) prepareCompaction(ctx context.Context) bool {
 
 	isDue := false
 	_ = n.machine.read(func(state *fsm.State) { // if the node has failed, isDue stays false
-		isDue = state.Index() >= audit.Width && state.Rules() >= storage.CompressedRules
+		isDue = state.Index() >= audit.Width && state.Rules() >= feature.Compression
 	})
 	if !isDue {
 		return false

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -61,7 +62,7 @@ func (n *Node) watchLeadership() {
 func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
 	_ = n.machine.read(func(state *fsm.State) { // a failed node takes no snapshots, so the error is ignored
 		replayed := state.Chain().Ref().Revision - state.RevisionAfter(n.machine.snapshotted.Load())
-		if replayed > maxReplayedRevisions && state.Rules() >= 8 {
+		if replayed > maxReplayedRevisions && state.Rules() >= feature.PackedSnapshots {
 			config.SnapshotThreshold = 1
 		}
 		config.SnapshotThreshold *= uint64(1 + 2*state.Size()/snapshotAfter)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -138,14 +139,14 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 
 	// Stewards have limited time to stop the revision, so neither the rule's threshold nor a low severity may hide it.
 	about := Alert{Actors: e.Stewards, Next: "to review it: pim-ssh policy log; any steward can stop it: pim-ssh policy stop"}
-	if d.Rules >= 8 && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
+	if d.Rules >= feature.AnnouncementWarnings && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
 		about.Severity = policy.Warning
 	}
-	changes := d.difference(d.doc, next, d.Rules >= rulesWithLessNoise)
+	changes := d.difference(d.doc, next, d.Rules >= feature.LessAlertNoise)
 	raised := d.raise(policy.PolicyChange, about,
 		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(changes, "; "))
 
-	if d.Rules >= rulesWithLessNoise {
+	if d.Rules >= feature.LessAlertNoise {
 		d.Waiting = e.Proof.Hash()
 		d.track(raised, subjectOf(policy.PolicyChange, d.Waiting))
 		d.trackBrokers(raised, next)
@@ -161,11 +162,11 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	}
 
 	about := Alert{Next: "pim-ssh policy show"}
-	if d.Rules >= rulesWithLessNoise {
+	if d.Rules >= feature.LessAlertNoise {
 		about.Next = "pim-ssh policy log" // this command also shows the changes that do not fit into the alert
 	}
 	if e.Index > 0 {
-		changes := d.difference(d.doc, next, d.Rules >= rulesWithLessNoise)
+		changes := d.difference(d.doc, next, d.Rules >= feature.LessAlertNoise)
 		signers, _ := statement.OpenPayload(statement.KindPolicy, e.Proof)
 		for _, signer := range signers {
 			if steward, is := d.doc.KeyOwner(signer.Key); is {

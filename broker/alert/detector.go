@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -78,7 +79,7 @@ func (d *Detector) Document() *policy.Document { return d.doc }
 // isQuiet reports whether the rules version is at least 7, from which routine use raises no alerts. Before that, the
 // cluster may have brokers of 0.3.0, and all brokers must raise the same alerts so that an acknowledgement closes the
 // same one everywhere.
-func (d *Detector) isQuiet() bool { return d.Rules >= 7 }
+func (d *Detector) isQuiet() bool { return d.Rules >= feature.QuietAlerts }
 
 // Position returns the Detector's current position as an alert id. Every future alert has a greater id.
 func (d *Detector) Position() statement.AlertID {

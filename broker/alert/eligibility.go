@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -133,7 +134,7 @@ func (d *Detector) SSOUsers(name statement.RoleName, now statement.Time) (all []
 // isUnderReview reports whether an SSO user's last grant was in the present round of a role's review, or in the one before.
 func (d *Detector) isUnderReview(name statement.RoleName, use *use) bool {
 	review := d.doc.Roles[name].Review
-	return d.Rules >= 9 && review != nil && use.Last >= d.roundStart(name, d.Now).Add(-review.Every)
+	return d.Rules >= feature.ReviewAwareAlerts && review != nil && use.Last >= d.roundStart(name, d.Now).Add(-review.Every)
 }
 
 // addOutcome sets the result of the review round that opened at start. A decision to remove the user carries over to

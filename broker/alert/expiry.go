@@ -3,6 +3,7 @@ package alert
 import (
 	"bytes"
 
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -15,12 +16,9 @@ type term struct {
 	Expired bool           `json:",omitzero"` // the alert that the policy has expired was raised
 }
 
-// From this rules version on, expiry alerts are critical in the policy's last week, because pagers get only critical
+// From feature.CriticalExpiryAlerts on, expiry alerts are critical in the policy's last week, because pagers get only critical
 // alerts.
-const (
-	rulesPagingForExpiry = 9
-	urgentNotice         = 7 * statement.Day
-)
+const urgentNotice = 7 * statement.Day
 
 // checkExpiry raises an alert before the policy expires, in its last week, and when it has expired.
 func (d *Detector) checkExpiry() {
@@ -35,7 +33,7 @@ func (d *Detector) checkExpiry() {
 	}
 
 	about := Alert{Next: "a steward must run: pim-ssh policy renew"}
-	isUrgent := d.Rules >= rulesPagingForExpiry && d.doc.Alerts[policy.PolicyExpiry].Severity == "" &&
+	isUrgent := d.Rules >= feature.CriticalExpiryAlerts && d.doc.Alerts[policy.PolicyExpiry].Severity == "" &&
 		d.Now.Add(min(notice, urgentNotice)) >= expires
 	if isUrgent {
 		about.Severity = policy.Critical
@@ -60,7 +58,7 @@ func (d *Detector) checkExpiry() {
 // again.
 func (d *Detector) withdrawExpiry(now statement.Time) {
 	for i, a := range d.Alerts {
-		if d.Rules >= 8 && a.Rule == policy.PolicyExpiry && a.At > now {
+		if d.Rules >= feature.RoutineAlerts && a.Rule == policy.PolicyExpiry && a.At > now {
 			d.Alerts[i].Routine = true
 			d.Term = term{Began: d.Term.Began}
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -83,7 +84,7 @@ func TestExpiryIsCriticalInTheLastWeek(t *testing.T) {
 			currentVersion(doc)
 			doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.PolicyExpiry: {Severity: configured, Threshold: 14 * day}}
 		})
-		r.Events[0].(*event.PolicyAdopted).Rules = rulesPagingForExpiry
+		r.Events[0].(*event.PolicyAdopted).Rules = feature.CriticalExpiryAlerts
 		r.Now += 23*day - hour
 		r.wantAlerts(t, policy.PolicyExpiry, 1)
 		r.Now += 8 * day

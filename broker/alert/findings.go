@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -45,7 +46,7 @@ func (d *Detector) hasOwnRule(item string) bool {
 	case "policy_expires_soon", "clock_skew", "breakglass_drill_failed":
 		return true
 	case "breakglass_drill": // hosts up to 0.5.0 each have a deadline, which DrillStatus replaces
-		return d.Rules >= rulesWithLessNoise
+		return d.Rules >= feature.LessAlertNoise
 	case "policy_expired":
 		return d.Now.Add(coincidence) >= d.doc.Expires // otherwise the host has missed the renewal
 	}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
@@ -47,7 +48,7 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 		}
 	}
 
-	if isAmbiguous && d.Rules >= 8 && about.Person != "" && !actsOnAlert {
+	if isAmbiguous && d.Rules >= feature.UnattributedChanges && about.Person != "" && !actsOnAlert {
 		about = Alert{Host: about.Host, Next: about.Next, Actors: []statement.Person{about.Person}}
 	}
 
@@ -116,7 +117,7 @@ func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, 
 	var roots, others []*Request
 	for _, id := range ids {
 		switch r := d.Requests[id]; {
-		case d.Rules < rulesWithLessNoise || !d.CountsFor(e, id):
+		case d.Rules < feature.LessAlertNoise || !d.CountsFor(e, id):
 		case d.givesRoot(r):
 			roots = append(roots, r)
 		default:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -28,7 +29,7 @@ func (d *Detector) openAlert(s subject) *Alert {
 
 // track remembers a as the open alert about a subject. Here and below, a is nil if the rule's settings suppressed it.
 func (d *Detector) track(a *Alert, s subject) {
-	if a == nil || !a.IsOpen() || d.Rules < rulesWithLessNoise || len(d.Subjects) >= MaxAlerts {
+	if a == nil || !a.IsOpen() || d.Rules < feature.LessAlertNoise || len(d.Subjects) >= MaxAlerts {
 		return
 	}
 	if d.Subjects == nil { // nil in state saved by earlier releases

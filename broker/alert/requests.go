@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -35,7 +36,7 @@ type Request struct {
 const onCallBot = "pim-ssh-oncall"
 
 func (d *Detector) isOnCallBot(approver statement.Person) bool {
-	return d.Rules >= 8 && approver == onCallBot
+	return d.Rules >= feature.OnCallBotApprovals && approver == onCallBot
 }
 
 func (r *Request) alert(id broker.RequestID) Alert {
@@ -133,7 +134,7 @@ func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Reques
 func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *Request) {
 	if d.isOnCallBot(by) {
 		r.HourAlert = "" // no hour is unusual for a user who is on call
-		if d.Rules >= rulesWithLessNoise {
+		if d.Rules >= feature.LessAlertNoise {
 			getOrAdd(d.People, r.Person).Denials = 0
 		}
 		return

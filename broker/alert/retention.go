@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -40,7 +41,7 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 		if before.Archive != nil {
 			was = text.DurationInOneUnit(before.Archive.Keep)
 		}
-		if d.Rules >= 7 {
+		if d.Rules >= feature.RetentionDelay {
 			from = "from " + d.Now.Add(policy.ShorterKeepDelay).String()
 		}
 		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise archive.keep again or remove archive: " +

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
@@ -20,14 +21,10 @@ const (
 	joiningTime     = 7 * day // how long a new user's MFA enrolment counts as routine
 )
 
-// rulesWithLessNoise is the rules version from which more revisions are routine, each subject has only one open alert,
-// and a revision's alert begins with its most dangerous change.
-const rulesWithLessNoise = 9
-
 // observeRoutine returns the rule whose alert about an event is routine, if there is one. It must see the event before
 // the rules do.
 func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
-	if d.Rules < 8 {
+	if d.Rules < feature.RoutineAlerts {
 		return ""
 	}
 
@@ -51,7 +48,7 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 			return policy.PolicyChange
 		}
 	case *event.KeysBlocked:
-		if d.Rules >= rulesWithLessNoise && slices.Contains(d.Leavers, e.Of) {
+		if d.Rules >= feature.LessAlertNoise && slices.Contains(d.Leavers, e.Of) {
 			return policy.KeyBlock
 		}
 	case *event.FactorEnrolled:
@@ -103,7 +100,7 @@ func (d *Detector) observeLeavers(next *policy.Document) bool {
 
 // isHarmless reports whether all changes of a revision are routine.
 func (d *Detector) isHarmless(next *policy.Document) bool {
-	if d.Rules < rulesWithLessNoise {
+	if d.Rules < feature.LessAlertNoise {
 		return d.doc.IsRoutine(next)
 	}
 	for name := range next.Roles {

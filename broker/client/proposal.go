@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -26,9 +27,6 @@ type Proposal struct {
 // ErrNoProposals says that the brokers cannot hold a revision that lacks signatures.
 var ErrNoProposals = errors.New("these brokers cannot hold policy proposals: that requires release 0.3.0 and rules version 6")
 
-// proposalRules is the first rules version under which brokers can hold proposals.
-const proposalRules = 6
-
 // Proposal returns the revision that waits for signatures, or nil. Stewards, operators, auditors and blockers may ask.
 func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 	brokers, err := c.API(ctx)
@@ -37,7 +35,7 @@ func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 	}
 	shown, err := brokers.Proposals(ctx)
 	switch {
-	case broker.KindOf(err) == broker.Missing, err == nil && shown.Rules < proposalRules:
+	case broker.KindOf(err) == broker.Missing, err == nil && shown.Rules < feature.Proposals:
 		return nil, ErrNoProposals
 	case err != nil || shown.Waiting == nil:
 		return nil, err

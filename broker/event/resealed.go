@@ -20,6 +20,3 @@ type ResealedSeed struct {
 
 // MaxResealed is the maximum number of seeds that one command re-encrypts.
 const MaxResealed = 32
-
-// ResealRules is the first rules version that re-encrypts TOTP seeds when the set of brokers changes.
-const ResealRules = 6

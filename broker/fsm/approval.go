@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -142,7 +143,7 @@ func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p st
 // checkDecider refuses a user who cannot decide a request now. From rules 8, whoever could revoke the grant can deny
 // the request, even after approving it.
 func (t *transition) checkDecider(r *Request, d statement.Decision) error {
-	if t.rules >= 8 && d.Verdict == statement.Deny && broker.MayRevoke(t.chain.Current(), d.Person, r.Body.Role) {
+	if t.rules >= feature.DenialsByRevokers && d.Verdict == statement.Deny && broker.MayRevoke(t.chain.Current(), d.Person, r.Body.Role) {
 		return t.checkPending(r)
 	}
 

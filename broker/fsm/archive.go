@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -78,7 +79,7 @@ func (s *State) retentionUnder(doc *policy.Document) policy.Retention {
 
 // followRetention delays a shorter retention in the revision just adopted. Before rules 7, it applies at once.
 func (s *State) followRetention(before *policy.Document) {
-	if s.Rules() < 7 || s.chain.Ref().Revision == 1 {
+	if s.Rules() < feature.RetentionDelay || s.chain.Ref().Revision == 1 {
 		return
 	}
 	next := s.retentionUnder(before).Follow(s.chain.Current().KeepEvents(), s.now)

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -60,7 +61,7 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 		return err
 	}
 	for _, key := range b.Keys {
-		if t.rules < 6 && !t.chain.Current().HoldsKey(b.Of, key) {
+		if t.rules < feature.BlockingFormerKeys && !t.chain.Current().HoldsKey(b.Of, key) {
 			return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), b.Of)
 		}
 		if err := t.checkBlockable(b.Of, key); err != nil {
@@ -145,7 +146,7 @@ func (t *transition) checkBlockable(of statement.Person, key statement.Key) erro
 		return broker.Refuse(broker.Denied, "block-custodian", key.Fingerprint())
 	}
 	owner, _ := t.chain.LastOwner(key)
-	if owner == of || (owner == "" && t.rules >= 8 && t.isWaitingKey(of, key)) {
+	if owner == of || (owner == "" && t.rules >= feature.BlockingWaitingKeys && t.isWaitingKey(of, key)) {
 		return nil
 	}
 	return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), of)

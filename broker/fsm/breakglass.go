@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -57,7 +58,7 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 
 	for _, e := range entries {
 		switch {
-		case !MayReviewEntry(doc, e, b.Person), t.rules < rulesAllowingOwnReviews && e.isBy(b.Person):
+		case !MayReviewEntry(doc, e, b.Person), t.rules < feature.OwnReviews && e.isBy(b.Person):
 			return cmp.Or(e.CheckNotCustodian(doc, b.Person), error(broker.Refuse(broker.Denied, "review-own")))
 		case e.Left == 0 && t.now < e.At.Add(LongestEntry(doc)):
 			return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)

@@ -3,6 +3,7 @@ package fsm
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -24,7 +25,7 @@ const (
 // ceilingOf returns 0 for a spender that has no ceiling.
 func (s *State) ceilingOf(who event.Spender) int64 {
 	switch budget := s.budgetOf(who); {
-	case who.Host == "" || s.Rules() < 7:
+	case who.Host == "" || s.Rules() < feature.HostDailyLimit:
 		return 0
 	case budget > 0:
 		return 2 * budget

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -48,7 +49,7 @@ func (t *transition) checkHook(name statement.RoleName, role policy.Role) error 
 // checkHookDemand refuses a request or an approval if the hook demands more approvals than the role has approvers.
 func (t *transition) checkHookDemand(checked broker.CheckedDossier) error {
 	extra := t.checks.ExtraApprovals()
-	if t.rules < 8 || extra == 0 || checked.CanHaveExtra(extra) {
+	if t.rules < feature.HookDemandCheck || extra == 0 || checked.CanHaveExtra(extra) {
 		return nil
 	}
 	return broker.Refuse(broker.Denied, "hook-demand-unmet", checked.Request.Role, fmt.Sprintf("%.60s", t.checks.Hook.Evaluation),

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -51,7 +52,7 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 		who.Host = e.Host
 		p = e.Proof
 	case *event.HostRenewed:
-		if s.Rules() < 7 {
+		if s.Rules() < feature.EnrolmentBudgets {
 			return who, 0
 		}
 		who.Host = e.Host
@@ -80,7 +81,7 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 // chargeOfEnrolment charges a refused enrolment to a separate budget and never to the host's own, because another
 // machine can claim the host's name. A pool shares one budget, because its machines can choose any name.
 func (s *State) chargeOfEnrolment(e *event.StatementRefused) (who event.Spender, bytes int64) {
-	if s.Rules() < 7 {
+	if s.Rules() < feature.EnrolmentBudgets {
 		return who, 0
 	}
 	who.With = "host " + string(e.Host)
@@ -168,7 +169,7 @@ func SumUp(sum event.RefusalSum, at statement.Time) Command {
 }
 
 func (t *transition) sumRefusals(sum event.RefusalSum) {
-	if t.rules >= 6 && sum.Count > 0 && sum.From <= sum.Until && sum.Until <= t.now {
+	if t.rules >= feature.RefusalSums && sum.Count > 0 && sum.From <= sum.Until && sum.Until <= t.now {
 		t.addEvent(&event.RefusalsSummed{RefusalSum: sum})
 	}
 }
@@ -183,7 +184,7 @@ func (s *State) countSpending(e event.Event, before statement.Time) {
 	case *event.BudgetSpent:
 		s.noteSpent(e)
 	case *event.HostEnrolled:
-		if who := (event.Spender{Host: e.Host}); s.Rules() >= 7 { // a new host with a reused name starts from zero
+		if who := (event.Spender{Host: e.Host}); s.Rules() >= feature.EnrolmentBudgets { // a new host with a reused name starts from zero
 			s.spendingSums.Set(who, nil)
 			s.spendings.delete(spenderKey(who))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
@@ -120,13 +121,15 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "command-mismatched", c.Kind, o.Body.Header().Kind)
 	}
 
-	if t.rules == 4 && needsRules5(o.Body) {
-		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", 5)
+	if t.rules < feature.StatementsOf020 && needsRules5(o.Body) {
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", feature.StatementsOf020)
 	}
-	if (t.rules < 6 && needsRules6(o.Body)) || (t.rules < 7 && needsRules7(o.Body)) || (t.rules < 8 && needsRules8(o.Body)) {
+	if (t.rules < feature.StatementsOf030 && needsRules6(o.Body)) ||
+		(t.rules < feature.StatementsOf040 && needsRules7(o.Body)) ||
+		(t.rules < feature.StatementsOf050 && needsRules8(o.Body)) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
-	if a, is := o.Body.(statement.Acknowledgement); is && a.Own && t.rules < rulesAllowingOwnReviews {
+	if a, is := o.Body.(statement.Acknowledgement); is && a.Own && t.rules < feature.OwnReviews {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 

@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -251,7 +252,7 @@ func TestARepeatedPolicyGetsItsFirstOutcome(t *testing.T) {
 }
 
 func TestUnderOlderRulesAForkStopsGrantingUntilTheNextRevision(t *testing.T) {
-	dep := newDeploymentUnder(t, rulesRefusingRaces-1)
+	dep := newDeploymentUnder(t, feature.RefusingPolicyRaces-1)
 	one := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
 	two := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))
 	dep.accept(one)

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -15,7 +16,7 @@ func WarnOf(room event.Room, at statement.Time) Command {
 
 func (t *transition) warnOfDisk(room event.Room) {
 	last, warned := t.state.cluster.Filling[room.Broker]
-	if t.rules >= 6 && listsBroker(t.chain.Current(), room.Broker) && !(warned && isWithinDay(last, t.now)) {
+	if t.rules >= feature.DiskWarnings && listsBroker(t.chain.Current(), room.Broker) && !(warned && isWithinDay(last, t.now)) {
 		t.addEvent(&event.DiskFilling{Room: room})
 	}
 }

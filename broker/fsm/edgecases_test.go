@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -57,7 +58,7 @@ func TestOperatorsAndStewardsMayRevoke(t *testing.T) {
 }
 
 func TestOnlyAForkOfTheNewestRevisionStopsGranting(t *testing.T) {
-	dep := newDeploymentUnder(t, rulesRefusingRaces-1)
+	dep := newDeploymentUnder(t, feature.RefusingPolicyRaces-1)
 	var twos []statement.Proof
 	for _, longest := range []statement.Seconds{7200, 7201, 7202, 7203} {
 		twos = append(twos, dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = longest })))

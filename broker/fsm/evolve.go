@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -266,7 +267,7 @@ func (s *State) recomputeGrant(r *Request) {
 	if err != nil || r.Grant == nil {
 		return
 	}
-	if g.Until < r.Grant.Until && s.Rules() >= 7 {
+	if g.Until < r.Grant.Until && s.Rules() >= feature.FormerGrantEnds {
 		r.FormerUntil = r.lastMoment()
 	}
 	g.Until = min(g.Until, r.Grant.Until)
@@ -393,7 +394,7 @@ func (s *State) reportHost(e *event.HostReported) {
 	h.Reported = e.Index
 	h.Last = e.Proof.Hash()
 	h.SeenAt = e.At
-	if s.Rules() >= 7 {
+	if s.Rules() >= feature.HostRevisions {
 		h.Revision = report.Policy.Revision
 		h.RekeyedIndex = old.LastRekey() // otherwise each later report would look like a key change
 	}
@@ -407,7 +408,7 @@ func (s *State) reportHost(e *event.HostReported) {
 	case statement.HostKeysChanged:
 		h.Rekeyed = &e.Proof
 		h.HostKeys = report.HostKeys
-		if s.Rules() >= 7 {
+		if s.Rules() >= feature.HostRekeyIndex {
 			h.RekeyedIndex = e.Index
 		}
 	case statement.GrantEnded:
@@ -431,7 +432,7 @@ func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 	if !found || r.Grant == nil {
 		return
 	}
-	hadGrant := s.Rules() >= 8 && couldHonour(s.chain, r, s.hosts.at(ended.Host))
+	hadGrant := s.Rules() >= feature.RelabelledHostEnds && couldHonour(s.chain, r, s.hosts.at(ended.Host))
 	if !hadGrant && !s.GrantNames(r.Grant, ended.Host) {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -37,7 +38,7 @@ func (s *State) baseOf(r *Request) *Request {
 // keptForExtensions returns the requests that are due to be dropped, but stay for an extension. Dropping the others
 // does not change the result, so it does not matter how often a broker sweeps.
 func (s *State) keptForExtensions() map[*Request]bool {
-	if s.Rules() < 8 {
+	if s.Rules() < feature.ExtensionTracking {
 		return nil
 	}
 
@@ -73,7 +74,7 @@ func (t *transition) continuations(r *Request) (found []*Request) {
 	if r.live(t.now) {
 		return []*Request{r}
 	}
-	if t.rules < 8 {
+	if t.rules < feature.ExtensionTracking {
 		return nil
 	}
 	for _, stem := range broker.WithExtensions(r.ID.Stem(), t.state.Extends()) {

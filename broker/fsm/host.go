@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/poolenrol"
@@ -129,7 +130,7 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 			return broker.Refuse(broker.Conflict, "token-superseded", e.Host)
 		}
 	}
-	if t.rules >= 8 && t.state.isAboutToPin(e.Token) {
+	if t.rules >= feature.EnrolmentPinCheck && t.state.isAboutToPin(e.Token) {
 		return broker.Refuse(broker.Conflict, "token-operator-leaving", e.Host, t.state.announced.Revision, t.state.announced.From)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -50,7 +51,7 @@ func (s *State) countEnded(r *Request, change int) {
 // exempt, because checkOpenReviews limits them.
 func (t *transition) checkEndedCount(r statement.Request, role policy.Role) error {
 	key := endedKeyOf(r, t.signer)
-	if ended := t.state.endedBy[key]; t.rules >= 6 && !role.Emergency && ended >= key.limit() &&
+	if ended := t.state.endedBy[key]; t.rules >= feature.EndedRequestLimit && !role.Emergency && ended >= key.limit() &&
 		t.state.keptEnded(key, t.now) >= key.limit() {
 		return broker.Refuse(broker.Conflict, "ended-too-many", r.Person, ended)
 	}
@@ -73,7 +74,7 @@ func (s *State) keptEnded(key endedKey, now statement.Time) (kept int) {
 // dropOldUsage deletes usage that no longer counts against any role's budget. It runs at each policy revision, which
 // happens regularly because policies expire.
 func (s *State) dropOldUsage() {
-	if s.Rules() < 6 {
+	if s.Rules() < feature.UsagePruning {
 		return
 	}
 	for key, u := range s.usage {

@@ -4,15 +4,13 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // A revision that retires an operator's key lists ("pins") the enrolments and removals that the key has signed, and
 // clients trust no others. The key must therefore sign no more of them once that list is drawn up.
-
-// rulesCheckingPins are the first rules that refuse a revision with outdated pins, and a removal that would outdate them.
-const rulesCheckingPins = 9
 
 // isAboutToPin reports whether the announced revision retires the key that signed a message. Its pins would not include
 // the message, so nobody would trust the message afterwards.
@@ -43,7 +41,7 @@ func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.
 // that are newer than their list of hosts.
 func (t *transition) checkPins(next *policy.Document, hash statement.Hash) error {
 	isWaiting := t.state.announced != nil && t.state.announced.Proof.Hash() == hash
-	if t.rules < rulesCheckingPins || len(next.Pins) == 0 || isWaiting {
+	if t.rules < feature.OutdatedPinCheck || len(next.Pins) == 0 || isWaiting {
 		return nil
 	}
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -32,24 +33,24 @@ func TestAnOperatorRacesTheRevisionThatPinsTheirHosts(t *testing.T) {
 	} {
 		for _, delay := range []statement.Seconds{0, 600} {
 			t.Run(fmt.Sprint("the ", name, " is first, with a delay of ", delay), func(t *testing.T) {
-				dep := start(t, rulesCheckingPins, delay)
+				dep := start(t, feature.OutdatedPinCheck, delay)
 				message := sign(dep)
 				dep.accept(message)
 				dep.refuse(broker.Conflict, handOver(dep))
 				dep.accept(handOver(dep, policy.PinOf(message)))
 
-				old := start(t, rulesCheckingPins-1, delay)
+				old := start(t, feature.OutdatedPinCheck-1, delay)
 				old.accept(sign(old))
 				old.accept(handOver(old))
 			})
 		}
 	}
 	t.Run("the revision is first", func(t *testing.T) {
-		dep := start(t, rulesCheckingPins, 600)
+		dep := start(t, feature.OutdatedPinCheck, 600)
 		dep.accept(handOver(dep))
 		dep.wantCode("removal-operator-leaving", dep.signRemoval("dave", "db2"))
 
-		old := start(t, rulesCheckingPins-1, 600)
+		old := start(t, feature.OutdatedPinCheck-1, 600)
 		old.accept(handOver(old))
 		old.accept(old.signRemoval("dave", "db2"))
 	})

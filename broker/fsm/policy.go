@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -38,13 +39,13 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	if errors.As(err, &fork) {
 		return t.refuseSecondRevision(fork, p)
 	}
-	if t.rules >= 6 && errors.Is(err, policy.ErrUnsigned) {
+	if t.rules >= feature.Proposals && errors.Is(err, policy.ErrUnsigned) {
 		return t.propose(p, err)
 	}
 	if err != nil {
 		return Outcome{}, policyRefusal(err)
 	}
-	if t.rules == 4 && next.Current().V > 3 { // brokers of release 0.1.0 in the same cluster cannot read it
+	if t.rules < feature.PolicyVersion4 && next.Current().V > 3 { // brokers of release 0.1.0 in the same cluster cannot read it
 		return Outcome{}, policyRefusal(
 			errors.New("a policy with on_finding, console, breakglass, permit, alerts, on_alert, review or a " +
 				"directory account requires rules version 5: pim-ssh cluster rules 5"))
@@ -105,9 +106,6 @@ func policyRefusal(err error) error {
 // ErrLostRace means that a revision was refused because another one with the same number was adopted first.
 var ErrLostRace = errors.New("someone else changed the policy first")
 
-// rulesRefusingRaces are the first rules under which a second revision with the same number is only refused.
-const rulesRefusingRaces = 9
-
 // refuseSecondRevision refuses a revision whose number is taken, usually because another steward was faster. It stays
 // out of the audit log, because a host that is shown both revisions stops granting.
 //
@@ -115,7 +113,7 @@ const rulesRefusingRaces = 9
 // revision.
 func (t *transition) refuseSecondRevision(fork *policy.Fork, p statement.Proof) (Outcome, error) {
 	refusal := broker.Refuse(broker.Conflict, "policy-forked", ErrLostRace)
-	if t.rules >= rulesRefusingRaces {
+	if t.rules >= feature.RefusingPolicyRaces {
 		return Outcome{}, refusal
 	}
 	if first, seen := t.state.outcomes[p.Hash()]; seen {

@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -139,7 +140,7 @@ func TestAProposalThatEndedCannotBeFiledAgain(t *testing.T) {
 }
 
 func TestAnotherRevisionOvertakesAProposal(t *testing.T) {
-	dep := newDeploymentUnder(t, rulesRefusingRaces-1) // which record a fork
+	dep := newDeploymentUnder(t, feature.RefusingPolicyRaces-1) // which record a fork
 	dep.accept(dep.signRevision(threeStewards(2)))
 	slow := dep.draftRenewed(30)
 	dep.accept(signPolicy(t, slow, "dave"))

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
@@ -70,7 +71,7 @@ func (s *State) keysFrom(source policy.KeySource) providerKeys {
 // setProviderKeys logs a key set if it has changed and the policy still names its URL. It expires the pending requests
 // whose ID token was signed by a withdrawn key, because approvers and hosts could no longer verify them.
 func (t *transition) setProviderKeys(set *policy.KeySet) error {
-	if t.rules < 6 {
+	if t.rules < feature.ProviderKeys {
 		return broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 	if set == nil || !KeySources(t.chain.Current())[set.From] || !areSound(set.Keys) ||

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 )
 
@@ -31,7 +32,7 @@ func (dep *deployment) signFork() {
 	two := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))
 	dep.accept(one)
 	rules := dep.state.cluster.Rules
-	dep.state.cluster.Rules = rulesRefusingRaces - 1
+	dep.state.cluster.Rules = feature.RefusingPolicyRaces - 1
 	dep.refuse(broker.Conflict, two)
 	dep.state.cluster.Rules = rules
 }

@@ -1,12 +1,15 @@
 package fsm
 
-import "pim-ssh/broker"
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
+)
 
 // reasonFor returns an error's reason as the audit log stores it: as text under rules 4, and as codes under later
 // rules.
 func (t *transition) reasonFor(err error) broker.Reason {
 	why := broker.ReasonOf(err)
-	if t.rules > 4 {
+	if t.rules >= feature.ReasonCodes {
 		return codesOnly(why)
 	}
 	return broker.Reason{Text: Rules4Text(why)}
@@ -17,7 +20,7 @@ func Rules4Text(why broker.Reason) string { return why.WordedBy(4, rules4Wording
 
 // hintFor returns the hint that is logged with an error's reason. Only rules 4 log one.
 func (t *transition) hintFor(err error) *string {
-	if t.rules > 4 {
+	if t.rules >= feature.ReasonCodes {
 		return nil
 	}
 	hint := broker.ReasonOf(err).WordedBy(4, rules4Wordings).Hint

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -14,7 +15,7 @@ import (
 // hosts of pools again too.
 func (t *transition) recheckRequests(by statement.Hash) {
 	stems := slices.Sorted(maps.Keys(t.state.requests))
-	if t.rules >= rulesEndingExtensions { // a grant must end before the same revision can open its extension
+	if t.rules >= feature.EndingExtensions { // a grant must end before the same revision can open its extension
 		slices.SortFunc(stems, func(a, b broker.Stem) int { return compareFiled(*t.state.requests[a], *t.state.requests[b]) })
 	}
 
@@ -40,19 +41,16 @@ func (t *transition) recheckGrant(r *Request) {
 		return
 	}
 	for _, next := range t.extensionsOf(g.ID) {
-		if t.rules >= rulesEndingExtensions && next.Grant == nil && next.Body.At > g.Until {
+		if t.rules >= feature.EndingExtensions && next.Grant == nil && next.Body.At > g.Until {
 			t.endRequest(next, "", t.reasonFor(broker.Refuse(broker.Invalid, "extension-with-gap", g.ID, g.Until, g.Role)))
 		}
 	}
 }
 
-// rulesEndingExtensions are the first rules under which extensions also end with a grant that the policy ends.
-const rulesEndingExtensions = 9
-
 // revokeByPolicy revokes a grant that a revision, or the check at its start, does not allow.
 func (t *transition) revokeByPolicy(r *Request, cause error, checks broker.ProposerChecks) {
 	t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(cause), Checks: checks})
-	if t.rules < rulesEndingExtensions {
+	if t.rules < feature.EndingExtensions {
 		return
 	}
 	t.isEnded[r] = true
@@ -72,7 +70,7 @@ func needsProposerChecks(role policy.Role) bool {
 // them under this policy. Such a request needs another decision, or must be made again.
 func (t *transition) recheckPending(r *Request, by statement.Hash) {
 	checked, err := broker.CheckDossier(t.chain, r.Dossier)
-	if err != nil && t.rules >= 8 { // end it for good, so that undoing the revision does not bring it back
+	if err != nil && t.rules >= feature.ExpiringDisallowed { // end it for good, so that undoing the revision does not bring it back
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
 	}
 	if err != nil || needsProposerChecks(checked.Role) || checked.Missing() > 0 ||

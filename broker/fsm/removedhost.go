@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -48,12 +49,12 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 		return broker.Refuse(broker.Conflict, "removal-other-machine", r.Name)
 	}
 
-	if t.rules >= rulesCheckingPins && t.state.isAboutToPin(p) {
+	if t.rules >= feature.OutdatedPinCheck && t.state.isAboutToPin(p) {
 		return broker.Refuse(broker.Conflict, "removal-operator-leaving", r.Name, t.state.announced.Revision, t.state.announced.From)
 	}
 
 	removed := &event.HostRemoved{Host: r.Name, Person: r.Person, Proof: p}
-	if t.rules >= 8 {
+	if t.rules >= feature.VerifiedHostRemovals {
 		removed.Checks.Tally = t.checks.Tally
 	}
 	t.addEvent(removed)
@@ -121,7 +122,7 @@ func (s *State) removeHost(e *event.HostRemoved) {
 
 	removed := &RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,
 		FirstToken: h.FirstToken, Removal: e.Proof}
-	if s.Rules() >= 8 {
+	if s.Rules() >= feature.VerifiedHostRemovals {
 		removed.EnrolledAt = h.At
 	}
 	s.putRemovedHost(removed)

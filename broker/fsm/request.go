@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -72,14 +73,11 @@ func (s *State) updateSignInsEnd(r *Request) {
 	}
 }
 
-// rulesExpiringScheduled are the first rules under which a scheduled request expires with its window.
-const rulesExpiringScheduled = 9
-
 // updateScheduledEnd notes when the window of a scheduled request would end, if that is before its signed expiry. An
 // approval after that would open the whole window at a time that nobody requested.
 func (s *State) updateScheduledEnd(r *Request) {
 	end := r.Body.At.Add(r.Body.Duration)
-	if s.Rules() >= rulesExpiringScheduled && r.Grant == nil && r.Body.At != 0 && r.Body.Extends == "" && end < r.Body.Expires {
+	if s.Rules() >= feature.ExpiringScheduled && r.Grant == nil && r.Body.At != 0 && r.Body.Extends == "" && end < r.Body.Expires {
 		r.ScheduledEnd = end
 	}
 }
@@ -286,7 +284,7 @@ func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
 		names = append(append(names, h...), ' ')
 	}
 	key := requestKey{holder: asker.Holder(), job: asker.JobKey(), role: r.Role, hosts: statement.HashOf(names)}
-	if s.Rules() >= 5 {
+	if s.Rules() >= feature.DuplicatesByTerms {
 		key.at = r.At
 		key.duration = r.Duration
 		key.reason = r.Reason
@@ -325,7 +323,7 @@ func (t *transition) checkDuplicate(a broker.SignedRequest) error {
 func (t *transition) requestFor(id broker.RequestID) (*Request, error) {
 	r, filed := t.state.requests[id.Stem()]
 	isVisible := filed && MaySee(t.chain.Current(), r, t.signer)
-	if isVisible && t.rules < 8 && r.Grant == nil {
+	if isVisible && t.rules < feature.DenialsByRevokers && r.Grant == nil {
 		isVisible = MaySeeActivity(t.chain.Current(), r.Asker(), r.Body.Role, t.signer)
 	}
 	if !isVisible {

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -45,7 +46,7 @@ func (t *transition) beginEpoch(c Command) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, broker.Refuse(broker.Invalid, "statement-unsound", err)
 	}
-	if t.rules < 7 && needsRules7(o.Body) {
+	if t.rules < feature.StatementsOf040 && needsRules7(o.Body) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 	if out, err, seen := t.state.outcomeBefore(o); seen {
@@ -101,7 +102,7 @@ func (s *State) checkEpoch(h statement.Head) error {
 // a block of its subject. Only brokers know of such blocks, while hosts remember blocked keys.
 func (s *State) CheckAfterRestore(signer Signer, kind statement.Kind) error {
 	switch {
-	case s.Rules() < 8 || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun:
+	case s.Rules() < feature.RestoreEndsSSO || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun:
 		return nil
 	case kind == statement.KindEnrolment: // a pool's host that the backup lacks enrols again with its old token
 		return nil

@@ -7,12 +7,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
-
-// rulesAllowingOwnReviews are the first rules under which the only admin may close their own alerts and reviews.
-const rulesAllowingOwnReviews = 9
 
 // review is a grant that awaits review. It stores the holder's SSO login itself, because it outlives the Request.
 type review struct {
@@ -102,7 +100,7 @@ func (s *State) openReviews(who Signer, ofAlerts bool) (open int) {
 func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 	r, open := t.state.reviews[broker.GrantID(b.Grant)]
 	if open && t.signer.Owns(r.holder()) {
-		if t.rules >= rulesAllowingOwnReviews && r.allows(t.chain.Current(), t.signer) {
+		if t.rules >= feature.OwnReviews && r.allows(t.chain.Current(), t.signer) {
 			t.addEvent(&event.GrantReviewed{Grant: r.Grant, Person: b.Person, Own: true, Proof: p})
 			return nil
 		}

@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -68,7 +69,8 @@ type Frozen struct {
 // Freeze returns a view of the current state. It copies only references, and its cost does not grow with the number of
 // enrolled hosts.
 func (s *State) Freeze() *Frozen {
-	return &Frozen{chain: s.chain, isPacked: s.index > 0 && s.Rules() >= 8, hosts: s.hosts.clone(), spendings: s.spendings.clone(), form: snapshot{
+	isPacked := s.index > 0 && s.Rules() >= feature.PackedSnapshots
+	return &Frozen{chain: s.chain, isPacked: isPacked, hosts: s.hosts.clone(), spendings: s.spendings.clone(), form: snapshot{
 		V: StateVersion, Index: s.index, Now: s.now, Adopted: s.adopted, Forked: s.forked,
 		Cluster: s.cluster, Reviews: s.sortedReviews(), Renewals: s.Renewals(), Asks: s.Asks(), Announced: s.announced,
 		Entries: s.Entries(), Blocked: s.BlockedKeys(), Proposals: slices.Clone(s.proposals), Providers: s.providers,

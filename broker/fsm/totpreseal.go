@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -28,8 +29,8 @@ func (s *State) SealedSeeds() iter.Seq2[statement.Person, []byte] {
 // resealFactors logs the re-encrypted seeds that match the users' current ones. It skips a seed that was reset or
 // replaced in the meantime, so that an old seed never comes back.
 func (t *transition) resealFactors(seeds []event.ResealedSeed) error {
-	if t.rules < event.ResealRules {
-		return broker.Refuse(broker.Invalid, "rules-too-old", event.ResealRules)
+	if t.rules < feature.TOTPReencryption {
+		return broker.Refuse(broker.Invalid, "rules-too-old", feature.TOTPReencryption)
 	}
 
 	var taken []event.ResealedSeed

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 )
 
@@ -15,7 +16,7 @@ import (
 // noteUnblock records the time of an unblock, which invalidates the existing SSO sessions of the subject or workload
 // identity. Only stewards can make this map grow, so it is never pruned.
 func (s *State) noteUnblock(holder Holder) {
-	if s.Rules() >= 7 {
+	if s.Rules() >= feature.UnblockEndsSSO {
 		s.unblockedAt[holder] = s.now
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -40,7 +41,7 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 
 	known, _ := s.history.Request(id.Stem().Request())
-	if rules := knownRules(r); rules < 7 {
+	if rules := knownRules(r); rules < feature.ReportFields {
 		return s.activityForOlderClient(rules, id, after, first, known.Index < first)
 	}
 	page, err := s.readActivity(id, max(after+1, first)-1, r.URL.Query().Get("ends") == "false")
@@ -72,10 +73,10 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 
 	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1, false)
 	page.Archived = isArchived
-	isPartial := (isArchived && rules < 6) || after&afterOmission != 0
+	isPartial := (isArchived && rules < feature.ArchivedActivity) || after&afterOmission != 0
 	page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
 		r := summary.Body[statement.Report](p)
-		isUnreadable := r.HasFields() || (rules < 6 &&
+		isUnreadable := r.HasFields() || (rules < feature.ReportBatches &&
 			(r.What == statement.ReportsSummed || r.What == statement.ReportsBatched || r.What == statement.SessionRecorded))
 		isActivity := r.What != statement.GrantEnded && r.What != statement.SessionRecorded &&
 			(r.What != statement.ReportsBatched || r.MayBeSummed())

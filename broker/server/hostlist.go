@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server/hostsearch"
@@ -32,7 +33,7 @@ func (s *Server) hosts(a personRead) (any, error) {
 	return afterUnlock(func() (any, error) {
 		var page []*fsm.EnrolledHost
 		for host := range enrolled.From(after + "\x00") {
-			answer.More = len(page) == s.hostsPerPage && knownRules(a.request) >= 6
+			answer.More = len(page) == s.hostsPerPage && knownRules(a.request) >= feature.Paging
 			if answer.More {
 				break
 			}

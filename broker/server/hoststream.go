@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -113,7 +114,7 @@ func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
 	}
 
 	frames = append(frames, h.resumingFrames(state)...)
-	if announced, is := state.Announced(); is && h.knownRules >= 5 {
+	if announced, is := state.Announced(); is && h.knownRules >= feature.AnnouncementsToHosts {
 		frames = append(frames, api.Frame{Announced: &announced.Proof})
 	}
 	return append(frames, h.listFrames(state, state.RequestsAt(h.host))...)
@@ -237,7 +238,7 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 		}
 		return api.Frame{Policy: &e.Proof}, true
 	case *event.PolicyAnnounced:
-		return api.Frame{Announced: &e.Proof}, h.knownRules >= 5
+		return api.Frame{Announced: &e.Proof}, h.knownRules >= feature.AnnouncementsToHosts
 	case *event.EpochBegun:
 		return api.Frame{Restore: &e.Proof}, true
 	case *event.HostRemoved:

@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
@@ -216,7 +217,7 @@ func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 		if !known && h.Readiness != nil {
 			view.State = hoststate.FromReport(*h.Readiness, doc.V)
 		}
-		addUnready(&answer, h.Name, view.State, role, knownRules(r) >= 6)
+		addUnready(&answer, h.Name, view.State, role, knownRules(r) >= feature.UnreadyCauses)
 		if i := slices.IndexFunc(view.State.Findings, hoststate.Finding.IsAboutDisk); i >= 0 {
 			c := view.State.Findings[i]
 			answer.FailingDisks = append(answer.FailingDisks, api.HostRefusal{Host: h.Name, What: c.What, Next: c.Next})
@@ -254,7 +255,7 @@ func (s *Server) lastTally(ctx context.Context, name statement.HostName, key sta
 	var hosts []*fsm.EnrolledHost
 	_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { // on error, the host is removed without a count
 		doc = state.Chain().Current()
-		if host, isEnrolled := state.Host(name); isEnrolled && state.Rules() >= 8 && doc.OperatorKey(key) {
+		if host, isEnrolled := state.Host(name); isEnrolled && state.Rules() >= feature.VerifiedHostRemovals && doc.OperatorKey(key) {
 			hosts = append(hosts, &host)
 		}
 	})

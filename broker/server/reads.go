@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -85,7 +86,7 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 		chain = chain.Until(after + packedAtOnce)
 	}
 	answer := api.Policies{Policies: chain.Packed(after)}
-	if knownRules(r) >= 6 { // older clients would not fetch further pages
+	if knownRules(r) >= feature.Paging { // older clients would not fetch further pages
 		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(unpack.Whole(p).Payload) })
 	}
 

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/inflight"
 	"pim-ssh/broker/policy"
@@ -165,7 +166,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	defer release()
 	defer keepConnection(r.Context())()
 
-	if host, is := who.(*hostReader); is && host.knownRules >= 5 {
+	if host, is := who.(*hostReader); is && host.knownRules >= feature.StreamCopyDetection {
 		var remove func()
 		st.copyAt, remove = s.hostStreams.add(host.identity)
 		defer remove()

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
@@ -85,7 +86,7 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 	}); err != nil || len(stale) == 0 {
 		return 0, nil // this broker is not the leader, or there is nothing to do
 	}
-	if rules < event.ResealRules {
+	if rules < feature.TOTPReencryption {
 		return len(stale), errors.New("re-encrypting TOTP secrets requires rules version 6; run: pim-ssh cluster rules 6")
 	}
 

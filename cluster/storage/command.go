@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -33,7 +34,9 @@ func EncodeEntry(c fsm.Command) ([]byte, error) {
 
 // mayCompress reports whether a command's payload may be compressed. That applies only to hosts' reports, and only
 // under a rules version that guarantees that every broker can read them.
-func mayCompress(c fsm.Command) bool { return c.Kind == fsm.ReportHost && c.Rules >= CompressedRules }
+func mayCompress(c fsm.Command) bool {
+	return c.Kind == fsm.ReportHost && c.Rules >= feature.Compression
+}
 
 // EntryJSON returns the JSON of a raft entry's command, which may lack the payload.
 func EntryJSON(data []byte) []byte {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -22,9 +23,9 @@ func TestOnlyLargeReportsUnderNewRulesAreCompressed(t *testing.T) {
 		command      fsm.Command
 		isCompressed bool
 	}{
-		"a small report":          {reportOf(CompressedRules, largePayload-1), false},
-		"the largest report":      {reportOf(CompressedRules, statement.MaxPayload), true},
-		"one under earlier rules": {reportOf(CompressedRules-1, statement.MaxPayload), false},
+		"a small report":          {reportOf(feature.Compression, largePayload-1), false},
+		"the largest report":      {reportOf(feature.Compression, statement.MaxPayload), true},
+		"one under earlier rules": {reportOf(feature.Compression-1, statement.MaxPayload), false},
 	} {
 		data, err := EncodeEntry(c.command)
 		plain, _ := fsm.EncodeCommand(c.command)
@@ -43,10 +44,10 @@ func TestBadCompressedEntriesAreRefused(t *testing.T) {
 		return tiles.Compress(data, gzip.BestSpeed, make([]byte, size))
 	}
 	for name, data := range map[string][]byte{
-		"too long a payload": entry(reportOf(CompressedRules, 0), statement.MaxPayload+1),
-		"two payloads":       entry(reportOf(CompressedRules, 1), 1),
-		"earlier rules":      entry(reportOf(CompressedRules-1, 0), 1),
-		"bytes after it":     append(entry(reportOf(CompressedRules, 0), 1), 0),
+		"too long a payload": entry(reportOf(feature.Compression, 0), statement.MaxPayload+1),
+		"two payloads":       entry(reportOf(feature.Compression, 1), 1),
+		"earlier rules":      entry(reportOf(feature.Compression-1, 0), 1),
+		"bytes after it":     append(entry(reportOf(feature.Compression, 0), 1), 0),
 	} {
 		if _, err := DecodeEntry(data); err == nil {
 			t.Errorf("%s: it is read", name)
@@ -56,7 +57,7 @@ func TestBadCompressedEntriesAreRefused(t *testing.T) {
 
 func FuzzDecodeEntry(f *testing.F) {
 	for _, size := range []int{1, largePayload} {
-		data, _ := EncodeEntry(reportOf(CompressedRules, size))
+		data, _ := EncodeEntry(reportOf(feature.Compression, size))
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

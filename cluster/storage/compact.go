@@ -25,10 +25,6 @@ const (
 	rewrittenFile = EventsFile + ".new"
 )
 
-// CompressedRules is the first rules version under which a disk may hold compressed data. Before that, an operator can
-// still downgrade to a release that cannot read it.
-const CompressedRules = 6
-
 // NeedsCompaction reports whether Compact may have something to do.
 func (l *EventLog) NeedsCompaction() bool {
 	l.mu.RLock()

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -110,7 +111,7 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 	flush := func() error {
 		err := log.Append(log.Len(), batch)
 		batch = batch[:0:0]
-		for err == nil && log.Len() >= audit.Width && state.Rules() >= CompressedRules && log.NeedsCompaction() {
+		for err == nil && log.Len() >= audit.Width && state.Rules() >= feature.Compression && log.NeedsCompaction() {
 			err = log.Compact() // compress now, or a large log would need its uncompressed size on disk
 		}
 		return err

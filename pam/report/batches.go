@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -15,8 +16,7 @@ import (
 // single reports.
 
 const (
-	batchRules = 6 // the first rules version in which brokers accept batches
-	slotBytes  = 4096
+	slotBytes = 4096
 	// maxLead is how much newer than a batch's first report another report may be, if joining the batch moves it ahead
 	// of other grants' reports. Readers of the audit log assume that a grant's reports are complete once they see a
 	// report from a minute after its end.
@@ -32,7 +32,7 @@ type group struct {
 // groupsOf groups reports into batches, in the order in which they will be numbered. A report never moves ahead of a
 // non-routine report, or of an earlier report of its own grant or session.
 func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
-	mayBatch := o.host.BrokerRules() >= batchRules
+	mayBatch := o.host.BrokerRules() >= feature.ReportBatches
 	ofGrant := map[string]int{}
 	ofSession := map[string]int{}
 	for i, r := range reports {

@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -25,7 +26,7 @@ const otherGrant = "g-bbbbbbbbbbbbbbbbbbbbbbbbbb"
 
 func newBatchingHost(t *testing.T, d *brokertest.Deployment) *testHost {
 	h := newTestHost(t, d)
-	h.rules = batchRules
+	h.rules = feature.ReportBatches
 	return h
 }
 

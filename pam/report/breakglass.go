@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -52,7 +53,6 @@ type entryProgress struct {
 
 const (
 	drillService = "pim-hostd"
-	entryRules   = 5 // the first rules version in which brokers accept these reports
 	pollPause    = 2 * time.Second
 	maxAtOnce    = 100
 	repeatPause  = time.Hour // delay before a lost or refused report is repeated
@@ -60,7 +60,7 @@ const (
 )
 
 // run reports new break-glass and console sessions until ctx ends. It reports none while the brokers' rules version is
-// older than entryRules, or while the host is removed.
+// older than feature.BreakglassReports, or while the host is removed.
 func (w *entryWatcher) run(ctx context.Context) {
 	if w.Entries.Spool == "" {
 		return
@@ -84,7 +84,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 		}
 
 		w.isCaughtUp = false
-		if w.Host.BrokerRules() >= entryRules && !w.Host.IsRemoved() {
+		if w.Host.BrokerRules() >= feature.BreakglassReports && !w.Host.IsRemoved() {
 			now = w.reportNew(now, known)
 			known = true
 		}

@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/hosttest"
@@ -36,7 +37,7 @@ type diskHost struct {
 func (h *diskHost) IsRemoved() bool { return h.isRemoved }
 
 func newDiskHost(t *testing.T) *diskHost {
-	h := &diskHost{testHost: &testHost{t: t, deployment: brokertest.New(t, nil), rules: entryRules},
+	h := &diskHost{testHost: &testHost{t: t, deployment: brokertest.New(t, nil), rules: feature.BreakglassReports},
 		disk: mounttest.NewDisk(t, 4), run: mounttest.NewDisk(t, 12)}
 	h.enrol()
 	h.restart = func() {
@@ -403,7 +404,7 @@ func TestAnIdleWatcherReportsNewSessions(t *testing.T) {
 		{func() { h.enter(files.Spool, 1, 1000) }, 2},
 		{func() { h.enter(files.Spare, 2, 2000) }, 4},
 		{func() { h.rules = 0; h.enter(files.Spool, 3, 3000) }, 4},
-		{func() { h.rules = entryRules }, 6}, // no file changes
+		{func() { h.rules = feature.BreakglassReports }, 6}, // no file changes
 	}
 	const pollsPerStep = 6 // enough to become idle again
 	ctx, stop := context.WithCancel(t.Context())

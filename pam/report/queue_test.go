@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest/mounttest"
 )
@@ -55,7 +56,7 @@ func TestAKilledAgentLosesNoReportAndRepeatsNone(t *testing.T) {
 	for files, wasSaving := 0, true; wasSaving && !t.Failed(); files++ {
 		t.Run(fmt.Sprint("after ", files, " files"), func(t *testing.T) {
 			h := newDiskHost(t)
-			h.rules = batchRules
+			h.rules = feature.ReportBatches
 			h.queueRuns(someGrant, 2, "/usr/bin/id")
 			h.queueRuns(otherGrant, 1, "/usr/bin/id")
 			h.queueRuns(someGrant, 1, "/usr/bin/id") // it passes the one before it

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -357,7 +358,7 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 			l.Command)
 	}
 
-	if err == nil && (found || r.out.host.BrokerRules() >= batchRules) {
+	if err == nil && (found || r.out.host.BrokerRules() >= feature.ReportBatches) {
 		r.out.Put(report)
 	} else {
 		r.out.skipNumber()

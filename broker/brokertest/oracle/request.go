@@ -41,7 +41,7 @@ func (a Terms) requestsTheSame(b Terms, rules int) bool {
 	if a.Person != b.Person || a.Role != b.Role || !slices.Equal(a.Hosts, b.Hosts) {
 		return false
 	}
-	return rules < 5 || (a.At == b.At && a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket)
+	return rules < rulesComparingTerms || (a.At == b.At && a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket)
 }
 
 func (a Terms) begins() int64 { return max(a.Created, a.At) }
@@ -203,3 +203,6 @@ func (p Policies) Opens(r Request) map[string]Window {
 	}
 	return open
 }
+
+// rulesComparingTerms is the first rules version under which only requests with the same terms are duplicates.
+const rulesComparingTerms = 5

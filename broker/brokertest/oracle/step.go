@@ -71,7 +71,7 @@ func (p Policies) Approve(r Request, y Approval, now int64) (Request, []Kind) {
 // grant may also deny.
 func (p Policies) Deny(r Request, person string, created, now int64, rules int) (Request, []Kind) {
 	why := p.mayDecide(r, person, created, now)
-	if rules >= 8 && person != r.Person && p.mayRevoke(r, person) {
+	if rules >= rulesLettingRevokersDeny && person != r.Person && p.mayRevoke(r, person) {
 		why = r.checkPending(now)
 	}
 	r.Decided = append(slices.Clone(r.Decided), person)
@@ -191,7 +191,7 @@ func (p Policies) Adopted(r Request, now int64, rules int) Request {
 			open[host] = Window{w.From, min(w.Until, r.Windows[host].Until)}
 		}
 		return after
-	case r.IsPending(now) && rules >= 8 && !isAllowed:
+	case r.IsPending(now) && rules >= rulesExpiringDisallowed && !isAllowed:
 		r.State = RequestExpired
 		r.Closed = now
 	case r.IsPending(now) && len(open) > 0 && after.Window().Until > now:
@@ -215,3 +215,9 @@ func (r Request) Due(now int64) (Request, bool) {
 	}
 	return r, true
 }
+
+// rulesLettingRevokersDeny is the first rules version under which whoever may revoke may also deny.
+const rulesLettingRevokersDeny = 8
+
+// rulesExpiringDisallowed is the first rules version under which a request expires once the policy forbids it.
+const rulesExpiringDisallowed = 8

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -58,7 +59,7 @@ func otherIdentity(ctx context.Context, c *cli.Connection, of statement.Person, 
 
 // warnOfRevivedSessions names the cases in which a thief can get back in after an unblock.
 func warnOfRevivedSessions(ctx context.Context, c *cli.Connection, of statement.Person, unblocked []api.SeenSubject) {
-	if cluster, err := cli.Read(ctx, c, (*api.Client).Cluster); err == nil && cluster.Rules < 7 {
+	if cluster, err := cli.Read(ctx, c, (*api.Client).Cluster); err == nil && cluster.Rules < feature.UnblockEndsSSO {
 		c.Term.Warn("the earlier SSO sessions of %s work again, because the upgrade to 0.4.0 is not finished; if one "+
 			"was stolen, block the user again until it expires or an operator has run: pim-ssh cluster rules 7", of)
 	}

@@ -26,6 +26,7 @@ import (
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/block"
@@ -227,7 +228,7 @@ func (r *restoration) sign(ctx context.Context) error {
 // rules version 7 added. Older hosts work under that version, but would never sync with the brokers again after a
 // restore that they cannot parse.
 func allReadRestoreFields(state *fsm.State) bool {
-	return state.Rules() >= 7 && !slices.ContainsFunc(state.Hosts(), func(h fsm.EnrolledHost) bool {
+	return state.Rules() >= feature.StatementsOf040 && !slices.ContainsFunc(state.Hosts(), func(h fsm.EnrolledHost) bool {
 		return h.Readiness == nil || releaseBeforeRules7.MatchString(h.Readiness.Version)
 	})
 }
@@ -367,7 +368,7 @@ func (r *restoration) print(body statement.Restore) error {
 		r.Term.Warn("  the backup lacks this block: %s", command)
 	}
 	r.Term.Warn("  ask who else was blocked: this computer knows only what was blocked when you last ran pim-ssh block")
-	if len(r.Policy().Issuers) > 0 && r.record.State.Rules() < 8 {
+	if len(r.Policy().Issuers) > 0 && r.record.State.Rules() < feature.RestoreEndsSSO {
 		r.Term.Warn("  SSO sessions from before the restore, also of blocked users, work until you run: pim-ssh cluster rules 8")
 	}
 

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -135,7 +136,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 // checkBatchRules refuses to sign a batch of tokens that the brokers would not accept yet.
 func checkBatchRules(ctx context.Context, c *cli.Connection) error {
 	cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
-	if err == nil && cluster.Rules < 8 {
+	if err == nil && cluster.Rules < feature.TokenBatches {
 		return broker.Refuse(broker.Invalid, "rules-too-old", cluster.Rules+1)
 	}
 	return err

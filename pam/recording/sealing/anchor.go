@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 )
 
 // An anchor is a report that puts the hash of a recording's newest chunk into the audit log.
 const (
-	anchorRules = 6               // the first rules version in which brokers accept anchors
 	firstAnchor = 5 * time.Second // delay from the start of a recording to its first anchor
 	anchorPause = 2 * time.Minute // between two anchors of a recording that grows
 	// anchorRetry is the pause after saving an anchor fails, because each attempt may use up a report sequence number.
@@ -28,7 +28,7 @@ func (c *chain) needsAnchor() bool {
 func (s *Sealer) dueAnchors() (reports []statement.Report) {
 	host := s.c.Host.Snapshot()
 	now := s.c.Clock.Boot()
-	if host.Rules < anchorRules || host.Removed != nil || now < s.anchorsFrom {
+	if host.Rules < feature.RecordingHashes || host.Removed != nil || now < s.anchorsFrom {
 		return nil
 	}
 

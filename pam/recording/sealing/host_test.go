@@ -24,6 +24,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
@@ -122,7 +123,7 @@ func newHost(t *testing.T, mode policy.Record) *host {
 		doc.Roles["db-admin"] = role
 	})
 	h := &host{Machine: hosttest.NewMachine(t, d), t: t, broker: hosttest.NewScriptedBroker(t, d, d.BrokerKey),
-		sockets: must(os.MkdirTemp("", "pim")), limits: defaultLimits, rules: anchorRules}
+		sockets: must(os.MkdirTemp("", "pim")), limits: defaultLimits, rules: feature.RecordingHashes}
 	t.Cleanup(func() { _ = os.RemoveAll(h.sockets) })
 	h.check(os.Chmod(h.sockets, 0o755))
 	h.runDir = filepath.Join(h.Dir, "run")

@@ -17,6 +17,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/soak"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
@@ -195,7 +196,7 @@ func TestARevisionWithoutRecordingsEndsTheRecordingAndNotTheSession(t *testing.T
 func TestAnchorsWaitForBrokersThatTakeThem(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
-	h.rules = anchorRules - 1
+	h.rules = feature.RecordingHashes - 1
 	h.start().grant("alice")
 	h.end(h.sudo("alice").record("true"))
 	h.time.Pass(time.Hour)
@@ -207,7 +208,7 @@ func TestAnchorsWaitForBrokersThatTakeThem(t *testing.T) {
 		}
 	}
 	h.mu.Unlock()
-	h.rules = anchorRules
+	h.rules = feature.RecordingHashes
 	h.hearBroker()
 	h.want("[end]", 0)
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/storage"
@@ -17,9 +18,6 @@ import (
 // A report is queued on disk in the form that release 0.3.0 reads, and gets the fields of rules version 7 only when it
 // is sent. So it can still be delivered after the host is upgraded or downgraded, and after the rules version is raised
 // or restored.
-
-// fieldRules is the first rules version in which brokers accept reports with structured fields.
-const fieldRules = 7
 
 // submitter submits this host's signed messages over one connection.
 type submitter struct {
@@ -105,7 +103,7 @@ func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Repor
 
 	form := &s.follower.sentForm
 	if form.report != plain.Hash() {
-		*form = sentForm{report: plain.Hash(), withFields: s.rules.Load() >= fieldRules}
+		*form = sentForm{report: plain.Hash(), withFields: s.rules.Load() >= feature.ReportFields}
 	}
 	if form.withFields {
 		// Fall back to the plain form if the fields make the message too large, if the brokers were restored to older
