@@ -108,7 +108,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.GrantReviewed:
 		d.observeReview(string(e.Grant))
 	case *event.EntryReviewed:
-		d.observeReview(summary.EntryID(e.Session, e.Host))
+		d.observeReview(summary.BreakglassID(e.Session, e.Host))
 	case *event.DrillAnnounced:
 		d.expectDrill(e)
 	case *event.AlertsAcknowledged:

@@ -92,10 +92,10 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 	h.Drill = drill{Series: first, At: e.At, Custodians: body.Custodians, Left: DrillSessions}
 }
 
-// observeEntry raises the alert for a break-glass or console session, unless the session is part of a drill that has
+// observeBreakglass raises the alert for a break-glass or console session, unless the session is part of a drill that has
 // already raised one.
-func (d *Detector) observeEntry(h *host, about Alert, index uint64, report statement.Report) {
-	id := summary.EntryID(report.Session, about.Host)
+func (d *Detector) observeBreakglass(h *host, about Alert, index uint64, report statement.Report) {
+	id := summary.BreakglassID(report.Session, about.Host)
 	items := summary.Some(report.Items, "; ")
 	about.Next = "pim-ssh show " + id
 	for _, custodian := range report.Custodians() {
@@ -105,7 +105,7 @@ func (d *Detector) observeEntry(h *host, about Alert, index uint64, report state
 
 	s := d.Drills[h.Drill.Series]
 	if s == nil || !h.Drill.take(report, d.Now) {
-		d.occurred(policy.BreakglassEntry, about, entryTexts[summary.EntryKind(report)], about.Host, items)
+		d.occurred(policy.BreakglassEntry, about, breakglassTexts[summary.BreakglassKind(report)], about.Host, items)
 		return
 	}
 
@@ -249,13 +249,13 @@ func (d *Detector) remindOfDrill(one *unreviewed) {
 
 // take reports whether a break-glass session is part of the drill, and if so counts it. A session from before the
 // announcement is not part of it: a drill restarts the agent, which may then report older sessions.
-func (a *drill) take(entry statement.Report, now statement.Time) bool {
+func (a *drill) take(session statement.Report, now statement.Time) bool {
 	var entered []statement.Person
-	for _, custodian := range entry.Custodians() {
+	for _, custodian := range session.Custodians() {
 		entered = append(entered, statement.Person(custodian.Name))
 	}
 	slices.Sort(entered)
-	if a.Left == 0 || now > a.At.Add(DrillLife) || entry.At.Add(event.MaxSkew) < a.At ||
+	if a.Left == 0 || now > a.At.Add(DrillLife) || session.At.Add(event.MaxSkew) < a.At ||
 		!slices.Equal(entered, a.Custodians) {
 		return false
 	}

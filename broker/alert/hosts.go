@@ -47,7 +47,7 @@ func (d *Detector) EnrolmentOf(name statement.HostName) summary.Enrolment {
 	return summary.Enrolment{}
 }
 
-var entryTexts = map[string]string{
+var breakglassTexts = map[string]string{
 	summary.ByBreakglass: "a break-glass session began on %s: %s",
 	summary.ByConsole:    "root logged in at the console of %s: %s",
 	summary.ByGap:        "%s has a gap in its log of break-glass and console sessions: %s",
@@ -96,9 +96,9 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	case statement.ResidueFound:
 		d.observeResidue(e, about, row, report)
 	case statement.HostEntered:
-		d.observeEntry(h, about, e.Index, report)
+		d.observeBreakglass(h, about, e.Index, report)
 	case statement.HostLeft:
-		d.observeLeft(summary.EntryID(report.Session, e.Host))
+		d.observeLeft(summary.BreakglassID(report.Session, e.Host))
 	case statement.HostDrilled:
 		d.observeDrilled(h, about, report.Items)
 		d.countDrill(e.Host, report)

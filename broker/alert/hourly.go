@@ -97,13 +97,13 @@ type unreviewed struct {
 }
 
 func (d *Detector) awaitReview(id string, about Alert) {
-	entries := 0
+	sessions := 0
 	for _, u := range d.Unreviewed {
 		if u.Host != "" && u.Host == about.Host {
-			entries++
+			sessions++
 		}
 	}
-	if entries < maxEntriesOfHost {
+	if sessions < maxBreakglassOfHost {
 		d.Unreviewed[id] = &unreviewed{Person: about.Person, Role: about.Role, Host: about.Host, Since: d.Now, Reminded: d.Now}
 	}
 }
@@ -176,6 +176,6 @@ func (d *Detector) dropOld() {
 	})
 }
 
-// maxEntriesOfHost limits the unreviewed sessions that are remembered for one host. It matches the number that the
+// maxBreakglassOfHost limits the unreviewed sessions that are remembered for one host. It matches the number that the
 // state machine tracks individually.
-const maxEntriesOfHost = 100
+const maxBreakglassOfHost = 100

@@ -11,11 +11,11 @@ import (
 func TestABundleOfLargePoliciesIsRead(t *testing.T) {
 	bundle := make([]byte, maxAnswer+1)
 	b := newFakeBroker(t, func(w http.ResponseWriter, _ *http.Request) { w.Write(bundle) })
-	record := newClient(t, Config{Policy: policyWith(b)}).Record(t.Context())
-	if data, err := record("tile/entries/000"); err != nil || len(data) != len(bundle) {
+	auditLog := newClient(t, Config{Policy: policyWith(b)}).Record(t.Context())
+	if data, err := auditLog("tile/entries/000"); err != nil || len(data) != len(bundle) {
 		t.Errorf("a bundle: %d bytes, %v", len(data), err)
 	}
-	if _, err := record("tile/0/000"); broker.KindOf(err) != broker.Invalid {
+	if _, err := auditLog("tile/0/000"); broker.KindOf(err) != broker.Invalid {
 		t.Errorf("a tile of hashes: %v", err)
 	}
 }

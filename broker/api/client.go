@@ -241,7 +241,7 @@ func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
 
 // ReadDrills returns what a broker reports of recent drills; nil if it is too old, or is still reading the audit log.
 func ReadDrills(ctx context.Context, c *Client) (*alert.DrillStatus, error) {
-	page, err := getAs[Entries](ctx, c, "/v1/entries")
+	page, err := getAs[BreakglassSessions](ctx, c, "/v1/entries")
 	return page.Drills, err
 }
 
@@ -249,7 +249,7 @@ func ReadDrills(ctx context.Context, c *Client) (*alert.DrillStatus, error) {
 func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 	return pagedList[EntryView, uint64]{
 		fetch: func(after uint64) ([]EntryView, bool, error) {
-			page, err := getAs[Entries](ctx, c, fmt.Sprintf("/v1/entries?after=%d", after))
+			page, err := getAs[BreakglassSessions](ctx, c, fmt.Sprintf("/v1/entries?after=%d", after))
 			return page.Entries, page.More, err
 		},
 		key: func(e EntryView) uint64 { return e.Index }, compare: cmp.Compare[uint64],
@@ -352,15 +352,15 @@ func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error
 // Record returns a source that reads a broker's audit log. Auditors may read all of it, and hosts everything except the
 // events. The error for a missing file also matches fs.ErrNotExist.
 func (c *Client) Record(ctx context.Context) audit.Source {
-	return c.record(func(path string, into any) error { return c.get(ctx, path, into) })
+	return c.auditLog(func(path string, into any) error { return c.get(ctx, path, into) })
 }
 
 // RecordOnce is Record, but asks no broker twice.
 func (c *Client) RecordOnce(ctx context.Context) audit.Source {
-	return c.record(func(path string, into any) error { return c.tryAll(ctx, http.MethodGet, path, nil, into) })
+	return c.auditLog(func(path string, into any) error { return c.tryAll(ctx, http.MethodGet, path, nil, into) })
 }
 
-func (c *Client) record(get func(path string, into any) error) audit.Source {
+func (c *Client) auditLog(get func(path string, into any) error) audit.Source {
 	return func(path string) ([]byte, error) {
 		var data []byte
 		err := get("/v1/"+path, &data)

@@ -167,8 +167,8 @@ type Reviews struct {
 	Reviews []broker.Review `json:"reviews"`
 }
 
-// Entries answers GET /v1/entries with a page of unreviewed break-glass and console sessions, in the order reported.
-type Entries struct {
+// BreakglassSessions answers GET /v1/entries with a page of unreviewed break-glass and console sessions, in the order reported.
+type BreakglassSessions struct {
 	Entries []EntryView `json:"entries"`
 	More    bool        `json:"more"` // another page follows
 

@@ -39,7 +39,7 @@ func (s *State) KnownHostNames() map[statement.HostName]bool {
 	return names
 }
 
-func (t *transition) archiveRecord(a statement.Archive, p statement.Proof) error {
+func (t *transition) archiveAuditLog(a statement.Archive, p statement.Proof) error {
 	if err := t.requireAdmin(broker.Refuse(broker.Denied, "not-operator", a.Person), statement.Operator); err != nil {
 		return err
 	}

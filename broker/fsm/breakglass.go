@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// LongestEntry returns how long a break-glass or console session can last. After that it can be reviewed even if its
+// LongestBreakglass returns how long a break-glass or console session can last. After that it can be reviewed even if its
 // end was never reported, because a dead host sends no report.
-func LongestEntry(doc *policy.Document) statement.Seconds {
+func LongestBreakglass(doc *policy.Document) statement.Seconds {
 	const atConsole = statement.Day
 	if doc.Breakglass == nil {
 		return atConsole
@@ -21,10 +21,10 @@ func LongestEntry(doc *policy.Document) statement.Seconds {
 	return max(atConsole, doc.Breakglass.Longest)
 }
 
-// Entries returns the break-glass sessions that await review, in the order in which they were reported.
-func (s *State) Entries() []Entry {
-	all := valuesOf(s.entries)
-	slices.SortFunc(all, func(a, b Entry) int { return cmp.Compare(a.Index, b.Index) })
+// BreakglassSessions returns the break-glass sessions that await review, in the order in which they were reported.
+func (s *State) BreakglassSessions() []BreakglassSession {
+	all := valuesOf(s.breakglass)
+	slices.SortFunc(all, func(a, b BreakglassSession) int { return cmp.Compare(a.Index, b.Index) })
 	return all
 }
 
@@ -44,28 +44,28 @@ func needsRules5(b statement.Body) bool {
 	}
 }
 
-// reviewEntry handles the review of one break-glass session, or of all sessions in a range of the audit log.
-func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
+// reviewBreakglass handles the review of one break-glass session, or of all sessions in a range of the audit log.
+func (t *transition) reviewBreakglass(b statement.Review, p statement.Proof) error {
 	doc := t.chain.Current()
-	entries := t.state.entriesNamed(b)
+	breakglass := t.state.breakglassNamed(b)
 	missing := broker.Refuse(broker.Missing, "entry-missing")
 	if err := t.requireAdmin(missing, statement.Auditor, statement.Operator); err != nil {
 		return err
 	}
-	if len(entries) == 0 {
+	if len(breakglass) == 0 {
 		return missing
 	}
 
-	for _, e := range entries {
+	for _, e := range breakglass {
 		switch {
-		case !MayReviewEntry(doc, e, b.Person), t.rules < feature.OwnReviews && e.isBy(b.Person):
+		case !MayReviewBreakglass(doc, e, b.Person), t.rules < feature.OwnReviews && e.isBy(b.Person):
 			return cmp.Or(e.CheckNotCustodian(doc, b.Person), error(broker.Refuse(broker.Denied, "review-own")))
-		case e.Left == 0 && t.now < e.At.Add(LongestEntry(doc)):
+		case e.Left == 0 && t.now < e.At.Add(LongestBreakglass(doc)):
 			return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)
 		}
 	}
 
-	for _, e := range entries {
+	for _, e := range breakglass {
 		reviewed := &event.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Own: e.isBy(b.Person), Proof: p}
 		if b.Span != nil {
 			reviewed.Report = e.Report
@@ -75,41 +75,41 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	return nil
 }
 
-// entriesNamed returns the break-glass sessions that a review covers. It returns nil unless they are exactly the
+// breakglassNamed returns the break-glass sessions that a review covers. It returns nil unless they are exactly the
 // unreviewed sessions that the reviewer saw.
-func (s *State) entriesNamed(b statement.Review) []Entry {
+func (s *State) breakglassNamed(b statement.Review) []BreakglassSession {
 	if b.Span == nil {
-		if e, open := s.entries[b.Entry]; open {
-			return []Entry{e}
+		if e, open := s.breakglass[b.Entry]; open {
+			return []BreakglassSession{e}
 		}
 		return nil
 	}
 
-	entries := slices.DeleteFunc(s.Entries(), func(e Entry) bool { return !b.Span.Has(e.Index) })
+	breakglass := slices.DeleteFunc(s.BreakglassSessions(), func(e BreakglassSession) bool { return !b.Span.Has(e.Index) })
 	var reports []statement.Hash
-	for _, e := range entries {
+	for _, e := range breakglass {
 		reports = append(reports, e.Report)
 	}
-	if len(entries) > statement.MaxSpanned || statement.SumOfEntries(reports) != b.Entry {
+	if len(breakglass) > statement.MaxSpanned || statement.SumOfBreakglass(reports) != b.Entry {
 		return nil
 	}
-	return entries
+	return breakglass
 }
 
-// deleteEntry forgets a session that was reviewed.
-func (s *State) deleteEntry(e *event.EntryReviewed) {
+// deleteBreakglass forgets a session that was reviewed.
+func (s *State) deleteBreakglass(e *event.EntryReviewed) {
 	report := e.Report
 	if report.IsZero() {
 		report = bodyOf[statement.Review](e.Proof).Entry
 	}
-	delete(s.entries, report)
-	s.entrySums.Set(report, nil)
+	delete(s.breakglass, report)
+	s.breakglassSums.Set(report, nil)
 }
 
-// addEntry stores a break-glass session until it is reviewed. A report of a gap in the host's files is treated as a
+// addBreakglass stores a break-glass session until it is reviewed. A report of a gap in the host's files is treated as a
 // session that has already ended.
-func (s *State) addEntry(e *event.HostReported, report statement.Report) {
-	added := Entry{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
+func (s *State) addBreakglass(e *event.HostReported, report statement.Report) {
+	added := BreakglassSession{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
 		At: min(report.At, e.At)}
 	for _, custodian := range report.Custodians() {
 		added.Custodians = append(added.Custodians, custodian.Name)
@@ -118,9 +118,9 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 		added.Left = e.Index
 	}
 
-	var last Entry
+	var last BreakglassSession
 	ofHost := 0
-	for _, other := range s.entries {
+	for _, other := range s.breakglass {
 		if other.Host != e.Host {
 			continue
 		}
@@ -130,19 +130,19 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 		}
 	}
 
-	if ofHost >= MaxEntries {
+	if ofHost >= MaxBreakglassSessions {
 		added = last
 		added.More++
 	}
-	s.putEntry(added)
+	s.putBreakglass(added)
 }
 
-// endEntry marks a break-glass session as ended. If a reused host name makes two sessions match, it picks the later
+// endBreakglass marks a break-glass session as ended. If a reused host name makes two sessions match, it picks the later
 // one.
-func (s *State) endEntry(e *event.HostReported, report statement.Report) {
+func (s *State) endBreakglass(e *event.HostReported, report statement.Report) {
 	found := false
-	var last Entry
-	for _, other := range s.entries {
+	var last BreakglassSession
+	for _, other := range s.breakglass {
 		if other.Host == e.Host && other.Session == report.Session && (!found || last.Index < other.Index) {
 			found = true
 			last = other
@@ -150,17 +150,17 @@ func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 	}
 	if found && last.Left == 0 {
 		last.Left = e.Index
-		s.putEntry(last)
+		s.putBreakglass(last)
 	}
 }
 
-func (s *State) putEntry(e Entry) {
-	s.entries[e.Report] = e
-	s.entrySums.Set(e.Report, e)
+func (s *State) putBreakglass(e BreakglassSession) {
+	s.breakglass[e.Report] = e
+	s.breakglassSums.Set(e.Report, e)
 }
 
-// Entry is a break-glass or console session, opened without a grant, that has not been reviewed yet. It is read-only.
-type Entry struct {
+// BreakglassSession is a break-glass or console session, opened without a grant, that has not been reviewed yet. It is read-only.
+type BreakglassSession struct {
 	Host       statement.HostName `json:"host"`
 	Session    string             `json:"session"` // the host's ID for the session, e-N
 	Report     statement.Hash     `json:"report"`  // hash of the host's report, to which a review refers
@@ -168,16 +168,16 @@ type Entry struct {
 	At         statement.Time     `json:"at"`      // by the host's clock, but no later than the event's time
 	Left       uint64             `json:"left,omitzero"`
 	Custodians []string           `json:"custodians,omitempty"` // whose keys opened the host
-	More       int                `json:"more,omitzero"`        // number of later sessions beyond MaxEntries; see the audit log
+	More       int                `json:"more,omitzero"`        // number of later sessions beyond MaxBreakglassSessions; see the audit log
 }
 
-// MaxEntries limits how many break-glass sessions of one host are stored individually, because each stays until it is
+// MaxBreakglassSessions limits how many break-glass sessions of one host are stored individually, because each stays until it is
 // reviewed.
-const MaxEntries = 100
+const MaxBreakglassSessions = 100
 
-// MayReviewEntry reports whether a user may review a break-glass session. Operators and auditors may, but a custodian
+// MayReviewBreakglass reports whether a user may review a break-glass session. Operators and auditors may, but a custodian
 // who opened the session may only if there is no other reviewer.
-func MayReviewEntry(doc *policy.Document, e Entry, person statement.Person) bool {
+func MayReviewBreakglass(doc *policy.Document, e BreakglassSession, person statement.Person) bool {
 	var entered []statement.Person
 	for _, custodian := range e.Custodians {
 		entered = append(entered, statement.Person(custodian))
@@ -186,12 +186,12 @@ func MayReviewEntry(doc *policy.Document, e Entry, person statement.Person) bool
 	return (doc.Auditor(person) || doc.Operator(person)) && (isOnlyReviewer || e.CheckNotCustodian(doc, person) == nil)
 }
 
-func (e Entry) isBy(person statement.Person) bool {
+func (e BreakglassSession) isBy(person statement.Person) bool {
 	return slices.Contains(e.Custodians, string(person))
 }
 
 // CheckNotCustodian refuses a reviewer who may be one of the custodians who entered.
-func (e Entry) CheckNotCustodian(doc *policy.Document, reviewer statement.Person) error {
+func (e BreakglassSession) CheckNotCustodian(doc *policy.Document, reviewer statement.Person) error {
 	if e.isBy(reviewer) {
 		return broker.Refuse(broker.Denied, "review-own")
 	}

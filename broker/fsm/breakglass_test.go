@@ -72,7 +72,7 @@ func TestAnEntryStaysOpenUntilSomebodyReviewedIt(t *testing.T) {
 			if c.over {
 				dep.accept(dep.signReport("db1", exitReport("e-1")))
 			}
-			if open := dep.state.Entries(); len(open) != 1 || open[0].Host != "db1" || open[0].Session != "e-1" ||
+			if open := dep.state.BreakglassSessions(); len(open) != 1 || open[0].Host != "db1" || open[0].Session != "e-1" ||
 				(open[0].Left > 0) != c.over {
 				t.Fatalf("%+v", open)
 			}
@@ -83,7 +83,7 @@ func TestAnEntryStaysOpenUntilSomebodyReviewedIt(t *testing.T) {
 				dep.accept(review)
 				dep.refuse(broker.Missing, dep.signEntryReview(c.person, p))
 			}
-			if open := len(dep.state.Entries()); (open == 0) != (c.kind == "") {
+			if open := len(dep.state.BreakglassSessions()); (open == 0) != (c.kind == "") {
 				t.Errorf("%d open", open)
 			}
 		})
@@ -152,7 +152,7 @@ func TestEntriesOutliveTheirHost(t *testing.T) {
 	l.Sequence = 2
 	l.At = dep.now
 	dep.accept(dep.sign(l, key("db1 again identity")))
-	open := dep.state.Entries()
+	open := dep.state.BreakglassSessions()
 	if len(open) != 2 || open[0].Report != first.Hash() || open[0].Left != 0 || open[1].Report != second.Hash() ||
 		open[1].Left == 0 {
 		t.Errorf("%+v", open)
@@ -162,14 +162,14 @@ func TestEntriesOutliveTheirHost(t *testing.T) {
 // A compromised host can report a thousand entries. A broker keeps a limited number and counts the rest.
 func TestThreatOneHostsEntriesStayBounded(t *testing.T) {
 	dep := newFourBrokers(t)
-	for i := range MaxEntries + 7 {
+	for i := range MaxBreakglassSessions + 7 {
 		dep.accept(dep.signReport("db1", entryReport(fmt.Sprintf("e-%d", i+1), "c1", "c2")))
 	}
 	dep.accept(dep.signReport("db2", entryReport("e-1", "c1", "c2")))
-	open := dep.state.Entries()
-	if len(open) != MaxEntries+1 || open[MaxEntries-1].More != 7 ||
-		open[MaxEntries].Host != "db2" ||
-		open[MaxEntries].More != 0 {
+	open := dep.state.BreakglassSessions()
+	if len(open) != MaxBreakglassSessions+1 || open[MaxBreakglassSessions-1].More != 7 ||
+		open[MaxBreakglassSessions].Host != "db2" ||
+		open[MaxBreakglassSessions].More != 0 {
 		t.Errorf("%d entries, the last %+v", len(open), open[len(open)-2:])
 	}
 }
@@ -178,16 +178,16 @@ func TestASnapshotHasTheEntries(t *testing.T) {
 	dep := newFourBrokers(t)
 	addEntries(t, dep)
 	restored := dep.fromSnapshot()
-	want := dep.state.Entries()
-	if diff := cmp.Diff(want, restored.Entries(), cmpopts.IgnoreUnexported(Entry{})); diff != "" ||
+	want := dep.state.BreakglassSessions()
+	if diff := cmp.Diff(want, restored.BreakglassSessions(), cmpopts.IgnoreUnexported(BreakglassSession{})); diff != "" ||
 		restored.Digest() != dep.state.Digest() || len(want) != 3 {
 		t.Errorf("%d entries: %s", len(want), diff)
 	}
 	before := dep.state.Digest()
 	dep.accept(dep.signReport("web1", statement.Report{What: statement.HostLeft, Service: "login", Account: "root",
 		Session: "e-1"}))
-	at := slices.IndexFunc(dep.state.Entries(), func(e Entry) bool { return e.Host == "web1" })
-	if dep.state.Digest() == before || dep.state.Entries()[at].Left == 0 {
+	at := slices.IndexFunc(dep.state.BreakglassSessions(), func(e BreakglassSession) bool { return e.Host == "web1" })
+	if dep.state.Digest() == before || dep.state.BreakglassSessions()[at].Left == 0 {
 		t.Error("the end of an entry changes nothing")
 	}
 }

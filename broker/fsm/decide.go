@@ -261,7 +261,7 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 		return t.changeFactor(body, p)
 	case statement.Review:
 		if !body.Entry.IsZero() {
-			return t.reviewEntry(body, p)
+			return t.reviewBreakglass(body, p)
 		}
 		return t.reviewGrant(body, p)
 	case statement.Renewal:
@@ -283,7 +283,7 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	case statement.Attestation:
 		return t.reviewEligibility(body, p)
 	case statement.Archive:
-		return t.archiveRecord(body, p)
+		return t.archiveAuditLog(body, p)
 	case statement.Drill:
 		return t.logNotice(&event.DrillAnnounced{Person: body.Person, Proof: p})
 	case statement.NotifyTest:

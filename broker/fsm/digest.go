@@ -31,10 +31,10 @@ func (s *State) DigestLater() func() statement.Hash {
 	}
 
 	removed := s.removedSums.Later()
-	entries := s.entrySums.Later()
+	breakglass := s.breakglassSums.Later()
 	addIf(len(s.removedHosts) > 0, removed)
 	addIf(len(s.asks) > 0, s.Asks())
-	addIf(len(s.entries) > 0, []laterHash{entries})
+	addIf(len(s.breakglass) > 0, []laterHash{breakglass})
 	addIf(s.announced != nil, s.announced)
 	addIf(len(s.blocked) > 0, s.BlockedKeys())
 	addIf(len(s.proposals) > 0, slices.Clone(s.proposals))
@@ -49,7 +49,7 @@ func (s *State) DigestLater() func() statement.Hash {
 	addIf(len(s.unblockedAt) > 0, "unblocked", maps.Clone(s.unblockedAt))
 
 	return func() statement.Hash {
-		for _, hash := range []laterHash{removed, entries, dropped, subjects, spendings} {
+		for _, hash := range []laterHash{removed, breakglass, dropped, subjects, spendings} {
 			hash() // run it even for an empty map, to release the map's queued changes
 		}
 		return digestOf(parts)

@@ -32,7 +32,7 @@ func TestOperatorsAndAuditorsAnnounceDrillsUnderRules6(t *testing.T) {
 func TestOneReviewClosesTheEntriesOf600Hosts(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	var reports []statement.Hash
-	span := statement.EntrySpan{First: dep.state.Index()}
+	span := statement.BreakglassSpan{First: dep.state.Index()}
 	for n := range 600 {
 		host := statement.HostName(fmt.Sprint("h", n))
 		dep.accept(dep.signEnrolment(host, "db"))
@@ -48,8 +48,8 @@ func TestOneReviewClosesTheEntriesOf600Hosts(t *testing.T) {
 			dep.accept(dep.signReport("db1", gapReport("e-1")))
 		}
 	}
-	review := func(by statement.Person, span statement.EntrySpan) statement.Proof {
-		return dep.sign(statement.Review{Head: dep.head(statement.KindReview, by), Entry: statement.SumOfEntries(reports),
+	review := func(by statement.Person, span statement.BreakglassSpan) statement.Proof {
+		return dep.sign(statement.Review{Head: dep.head(statement.KindReview, by), Entry: statement.SumOfBreakglass(reports),
 			Span: &span, Reason: "the drill"}, key(string(by)))
 	}
 	if d, err := dep.file(review("frank", span)); broker.KindOf(err) != broker.Invalid || len(d.Events) > 0 {
@@ -60,9 +60,9 @@ func TestOneReviewClosesTheEntriesOf600Hosts(t *testing.T) {
 	dep.accept(dep.signReport("h599", exitReport("e-1")))
 	dep.refuse(broker.Denied, review("dave", span))
 	dep.refuse(broker.Missing, review("alice", span))
-	dep.refuse(broker.Missing, review("frank", statement.EntrySpan{First: span.First, Last: span.Last})) // he did not see the gap
+	dep.refuse(broker.Missing, review("frank", statement.BreakglassSpan{First: span.First, Last: span.Last})) // he did not see the gap
 	d, err := dep.file(review("frank", span))
-	if left := dep.fromSnapshot().Entries(); err != nil || len(d.Events) != 600 || len(left) != 1 || left[0].Host != "db1" {
+	if left := dep.fromSnapshot().BreakglassSessions(); err != nil || len(d.Events) != 600 || len(left) != 1 || left[0].Host != "db1" {
 		t.Errorf("%v, %d events; %d entries are left", err, len(d.Events), len(left))
 	}
 }

@@ -140,7 +140,7 @@ func (s *State) apply(e event.Event) {
 	case *event.GrantReviewed:
 		delete(s.reviews, e.Grant)
 	case *event.EntryReviewed:
-		s.deleteEntry(e)
+		s.deleteBreakglass(e)
 	case *event.RenewalAsked:
 		s.renewals[personRole{e.Person, e.Role}] = broker.Renewal{
 			Person: e.Person, Role: e.Role, Until: e.Until, At: e.At, Reason: bodyOf[statement.Renewal](e.Proof).Reason,
@@ -417,9 +417,9 @@ func (s *State) reportHost(e *event.HostReported) {
 	case statement.CommandRequested:
 		s.putAsk(e, report)
 	case statement.HostEntered:
-		s.addEntry(e, report)
+		s.addBreakglass(e, report)
 	case statement.HostLeft:
-		s.endEntry(e, report)
+		s.endBreakglass(e, report)
 	}
 
 	s.hostSums.Set(h.Name, &h)

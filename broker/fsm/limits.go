@@ -110,9 +110,9 @@ func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 	}
 
 	entries := map[statement.HostName]int{}
-	for _, e := range s.entries {
+	for _, e := range s.breakglass {
 		entries[e.Host]++
-		note("entries", entries[e.Host], MaxEntries)
+		note("entries", entries[e.Host], MaxBreakglassSessions)
 	}
 
 	asks := 0

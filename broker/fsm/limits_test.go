@@ -160,7 +160,7 @@ func TestLimitsOfHostsShowEarlyAndLetAccessEnd(t *testing.T) {
 	dep := newFourBrokers(t)
 	dep.skipDigests = true
 	granted := dep.openGrant()
-	dep.fill("entries", MaxEntries, func(n int) {
+	dep.fill("entries", MaxBreakglassSessions, func(n int) {
 		dep.accept(dep.signReport("db1", entryReport(fmt.Sprint("e-", n), "c1", "c2")))
 	})
 	dep.fill("asks", mostAsksOfHost, func(n int) { dep.accept(dep.signReport("db1", askReport(askCode(n), "alice"))) })

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// modelEntry is one entry into a host: what the host signed, and what the oracle expects.
-type modelEntry struct {
+// modelBreakglass is one entry into a host: what the host signed, and what the oracle expects.
+type modelBreakglass struct {
 	host     statement.HostName
 	session  string
 	reported statement.Hash
@@ -30,14 +30,14 @@ func (w *randomWalk) fileEntry(*rapid.T) {
 		r := entryReport(fmt.Sprintf("e-%d", n+1), custodians...)
 		p := w.signReport(host, r)
 		w.fileReport(p)
-		w.entries = append(w.entries, &modelEntry{host, r.Session, p.Hash(),
+		w.entries = append(w.entries, &modelBreakglass{host, r.Session, p.Hash(),
 			oracle.HostEntry{Custodians: custodians, At: int64(w.now)}})
 	case act == "leave":
 		e := w.entries[n-1]
 		w.fileReport(w.signReport(e.host, exitReport(e.session)))
 		e.Over = true
 	default:
-		w.reviewEntry(w.entries[n-1-rapid.IntRange(0, min(n-1, 2)).Draw(w.rt, "which entry, from the last")])
+		w.reviewBreakglass(w.entries[n-1-rapid.IntRange(0, min(n-1, 2)).Draw(w.rt, "which entry, from the last")])
 	}
 }
 
@@ -51,7 +51,7 @@ func (w *randomWalk) fileReport(p statement.Proof) {
 	w.noteGrants(d)
 }
 
-func (w *randomWalk) reviewEntry(e *modelEntry) {
+func (w *randomWalk) reviewBreakglass(e *modelBreakglass) {
 	person := pick[statement.Person](w, "reviewer", "dave", "frank", "frank", "alice")
 	r := statement.Review{Head: w.head(statement.KindReview, person), Entry: e.reported, Reason: "read the recording"}
 	signer, authentic := w.drawHead(&r.Head)

@@ -51,7 +51,7 @@ type randomWalk struct {
 	steps          [2]int                          // all so far, and those under the newest rules
 	replayed       *State                          // from the first replayedEvents events, each encoded and decoded
 	replayedEvents int
-	entries        []*modelEntry
+	entries        []*modelBreakglass
 	clusterOnly    bool // operators and stewards only change the cluster
 }
 

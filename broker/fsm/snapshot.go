@@ -42,7 +42,7 @@ type snapshot struct {
 	Asks     []Ask             `json:"asks,omitempty"`
 
 	Announced *Announced          `json:"announced,omitzero"`
-	Entries   []Entry             `json:"entries,omitempty"`
+	Entries   []BreakglassSession `json:"entries,omitempty"`
 	Blocked   []broker.BlockedKey `json:"blocked,omitempty"`
 	Proposals []Proposal          `json:"proposals,omitempty"`
 	Dropped   []*droppedHost      `json:"dropped,omitempty"`
@@ -73,7 +73,7 @@ func (s *State) Freeze() *Frozen {
 	return &Frozen{chain: s.chain, isPacked: isPacked, hosts: s.hosts.clone(), spendings: s.spendings.clone(), form: snapshot{
 		V: StateVersion, Index: s.index, Now: s.now, Adopted: s.adopted, Forked: s.forked,
 		Cluster: s.cluster, Reviews: s.sortedReviews(), Renewals: s.Renewals(), Asks: s.Asks(), Announced: s.announced,
-		Entries: s.Entries(), Blocked: s.BlockedKeys(), Proposals: slices.Clone(s.proposals), Providers: s.providers,
+		Entries: s.BreakglassSessions(), Blocked: s.BlockedKeys(), Proposals: slices.Clone(s.proposals), Providers: s.providers,
 		Subjects: s.BlockedSubjects(), Unblocked: maps.Clone(s.unblockedAt), Dropped: slices.Collect(s.dropOrder.values()),
 		Requests: valuesOf(s.requests), Seen: valuesOf(s.outcomes), Factors: valuesOf(s.factors),
 		Spent: valuesOf(s.usage), Former: valuesOf(s.removedHosts),
@@ -228,7 +228,7 @@ func (form snapshot) state(chain policy.Chain) (*State, error) {
 		s.asks[a.Code] = a
 	}
 	for _, e := range form.Entries {
-		s.putEntry(e)
+		s.putBreakglass(e)
 	}
 	for _, u := range form.Spendings {
 		s.putSpending(u)

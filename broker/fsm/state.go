@@ -34,11 +34,11 @@ type State struct {
 	droppedHosts map[statement.Key]*droppedHost // by identity
 	asks         map[statement.AskCode]Ask
 
-	announced *Announced               // the revision that waits for its delay, or nil
-	proposals []Proposal               // made since the newest revision; only the last can be open
-	entries   map[statement.Hash]Entry // unreviewed break-glass sessions, by the hash of their report
-	blocked   map[statement.Key]broker.BlockedKey
-	providers []providerKeys // ordered by last change; chain holds the same keys
+	announced  *Announced                           // the revision that waits for its delay, or nil
+	proposals  []Proposal                           // made since the newest revision; only the last can be open
+	breakglass map[statement.Hash]BreakglassSession // unreviewed break-glass sessions, by the hash of their report
+	blocked    map[statement.Key]broker.BlockedKey
+	providers  []providerKeys // ordered by last change; chain holds the same keys
 
 	blockedSubjects map[Holder]BlockedSubject
 	unblockedAt     map[Holder]statement.Time // see unblocked.go
@@ -61,14 +61,14 @@ type State struct {
 
 	// Every change of requests, hosts, outcomes, factors, entries, removedHosts, droppedHosts, usage, blockedSubjects or
 	// spendings must call Set on the matching one.
-	requestSums digestMap[broker.Stem]
-	hostSums    digestMap[statement.HostName]
-	outcomeSums digestMap[statement.Hash]
-	factorSums  digestMap[statement.Person]
-	entrySums   digestMap[statement.Hash]
-	removedSums digestMap[statement.Key]
-	droppedSums digestMap[statement.Key]
-	usageSums   digestMap[usageKey]
+	requestSums    digestMap[broker.Stem]
+	hostSums       digestMap[statement.HostName]
+	outcomeSums    digestMap[statement.Hash]
+	factorSums     digestMap[statement.Person]
+	breakglassSums digestMap[statement.Hash]
+	removedSums    digestMap[statement.Key]
+	droppedSums    digestMap[statement.Key]
+	usageSums      digestMap[usageKey]
 
 	blockedSubjectSums digestMap[Holder]
 	spendingSums       digestMap[event.Spender]
@@ -100,7 +100,7 @@ func NewState() *State {
 		renewals:     map[personRole]broker.Renewal{},
 		removedHosts: map[statement.Key]*RemovedHost{},
 		asks:         map[statement.AskCode]Ask{},
-		entries:      map[statement.Hash]Entry{},
+		breakglass:   map[statement.Hash]BreakglassSession{},
 		blocked:      map[statement.Key]broker.BlockedKey{},
 		open:         map[broker.Stem]statement.Time{},
 		openBy:       map[Holder]int{},

@@ -30,7 +30,7 @@ const (
 type Account struct {
 	id          string
 	grant       *Grant // nil for a break-glass session
-	entry       string // the host's ID for the break-glass session
+	breakglass  string // the host's ID for the break-glass session
 	from, until statement.Time
 	now         statement.Time
 
@@ -93,10 +93,10 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 	return a
 }
 
-// EntryAccount is like Account, but for a break-glass or console session. If two machines with the host's name reported
+// BreakglassAccount is like Account, but for a break-glass or console session. If two machines with the host's name reported
 // that session ID, the later one is used.
-func (f *Fleet) EntryAccount(host statement.HostName, session string, now statement.Time) Account {
-	a := Account{id: session + "@" + string(host), entry: session, now: now}
+func (f *Fleet) BreakglassAccount(host statement.HostName, session string, now statement.Time) Account {
+	a := Account{id: session + "@" + string(host), breakglass: session, now: now}
 	for _, m := range f.machines[host] {
 		for _, i := range a.ownReports(m) {
 			switch r := &m.reports[i].body; r.What {
@@ -164,12 +164,12 @@ func (a *Account) ownReports(m *machine) []int {
 	if a.grant != nil {
 		return m.index[topic{grant: a.id}]
 	}
-	return slices.DeleteFunc(slices.Clone(m.index[topic{session: a.entry}]), func(i int) bool { return !a.isAbout(&m.reports[i].body) })
+	return slices.DeleteFunc(slices.Clone(m.index[topic{session: a.breakglass}]), func(i int) bool { return !a.isAbout(&m.reports[i].body) })
 }
 
 // relatedReports returns the value for Reporter.Reports: the reports in own, plus others about the same sessions.
 func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
-	topics := map[topic]bool{{isEntryAnchor: a.grant == nil}: true}
+	topics := map[topic]bool{{isBreakglassAnchor: a.grant == nil}: true}
 	for _, i := range own {
 		topics[topic{session: m.reports[i].body.Session}] = true
 	}
@@ -266,7 +266,7 @@ func DescribeHole(host statement.HostName, skipped uint64, from, until statement
 // finished reporting on the access.
 func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	c = NewClosing(a.id, a.until)
-	c.entry = a.entry
+	c.breakglass = a.breakglass
 	c.hasSudo = a.grant != nil && len(a.grant.Body().Sudo) > 0
 	first = a.firstSinceStart(m, own)
 
@@ -327,7 +327,7 @@ func (a *Account) checkSums(m *machine, own []int) {
 
 func (a *Account) isAbout(r *statement.Report) bool {
 	if a.grant == nil {
-		return r.Grant == "" && r.Session == a.entry
+		return r.Grant == "" && r.Session == a.breakglass
 	}
 	return r.Grant == a.id
 }

@@ -12,10 +12,10 @@ const commandDelay statement.Seconds = 30
 // Closing reads one host's reports in sequence order, to find out when the host has finished reporting on a grant or
 // break-glass session. It verifies nothing.
 type Closing struct {
-	grant   string
-	entry   string // ID of a break-glass session; if set, grant is ignored
-	until   statement.Time
-	hasSudo bool // the grant allows sudo; otherwise sudo runs in its sessions belong to another grant
+	grant      string
+	breakglass string // ID of a break-glass session; if set, grant is ignored
+	until      statement.Time
+	hasSudo    bool // the grant allows sudo; otherwise sudo runs in its sessions belong to another grant
 
 	isEnded     bool
 	isBehind    bool // the report of the end overtook earlier reports, which are still due
@@ -39,8 +39,8 @@ func NewClosing(grant string, until statement.Time) *Closing {
 // See processes the next report. For a batch, call it with each report in the batch.
 func (c *Closing) See(r *statement.Report) {
 	isAbout := r.Grant == c.grant
-	if c.entry != "" {
-		isAbout = r.Grant == "" && r.Session == c.entry
+	if c.breakglass != "" {
+		isAbout = r.Grant == "" && r.Session == c.breakglass
 	}
 	isEnd := isAbout && r.What == statement.GrantEnded
 	switch {
@@ -72,7 +72,7 @@ func (c *Closing) IsClosed() bool { return c.isEnded && len(c.runs) == 0 }
 
 // isAfterWindow reports whether a report is late enough to imply that the grant has ended on the host.
 func (c *Closing) isAfterWindow(r *statement.Report) bool {
-	return c.entry == "" && r.At > c.until.Add(Slack) && !r.IsAhead() && (!c.hasSessions || keepsItsTurn(r))
+	return c.breakglass == "" && r.At > c.until.Add(Slack) && !r.IsAhead() && (!c.hasSessions || keepsItsTurn(r))
 }
 
 func (c *Closing) seeRun(r *statement.Report, isAbout bool) {

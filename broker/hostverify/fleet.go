@@ -31,16 +31,16 @@ type machine struct {
 
 // topic is a key by which reports are indexed. Exactly one field is set.
 type topic struct {
-	grant         string
-	session       string // a session ID, regardless of its grant
-	isEntryAnchor bool   // a recording without a grant
+	grant              string
+	session            string // a session ID, regardless of its grant
+	isBreakglassAnchor bool   // a recording without a grant
 }
 
 // indexFrom adds m.reports[first:] to the index.
 func (m *machine) indexFrom(first int) {
 	for i := first; i < len(m.reports); i++ {
 		r := &m.reports[i].body
-		for _, t := range []topic{{grant: r.Grant}, {session: r.Session}, {isEntryAnchor: r.Grant == "" && r.Anchor != nil}} {
+		for _, t := range []topic{{grant: r.Grant}, {session: r.Session}, {isBreakglassAnchor: r.Grant == "" && r.Anchor != nil}} {
 			if t != (topic{}) {
 				m.index[t] = append(m.index[t], i)
 			}

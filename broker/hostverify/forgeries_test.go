@@ -76,7 +76,7 @@ func byBrokers(t *testing.T, s *brokertest.HostStory) bool {
 }
 
 func byTheHost(t *testing.T, s *brokertest.HostStory) bool {
-	spool := must(storage.NewSpool(t.TempDir(), slog.New(slog.DiscardHandler), time.Now))
-	_, err := spool.Enrol(s.Token.File(t), statement.HashOf(nil), statement.Ed25519, rand.Reader)
+	agentDir := must(storage.NewAgentDir(t.TempDir(), slog.New(slog.DiscardHandler), time.Now))
+	_, err := agentDir.Enrol(s.Token.File(t), statement.HashOf(nil), statement.Ed25519, rand.Reader)
 	return err == nil
 }

@@ -109,7 +109,7 @@ func newAccessTable(t *testing.T) *accessTable {
 	})
 	s.enrol("db9", "db")
 	s.mustSubmit(s.removalOf("db9"))
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 
 	stranger := brokertest.New(t, nil)
 	foreign := s.reader("alice")

@@ -31,9 +31,9 @@ func (s *Server) refuseArchived(kind broker.Kind) error {
 		"the events before %d were moved to the archive and are no longer on this broker", s.cluster.First())
 }
 
-// checkRecordReader checks that the caller is an auditor or operator, who may read the audit log, and then calls look
+// checkAuditLogReader checks that the caller is an auditor or operator, who may read the audit log, and then calls look
 // with the state.
-func (s *Server) checkRecordReader(r *http.Request, look func(*fsm.State)) error {
+func (s *Server) checkAuditLogReader(r *http.Request, look func(*fsm.State)) error {
 	return s.readAsCaller(r, func(a personRead) error {
 		stranger := broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
 		if err := a.requireAdmin(stranger); err != nil {
@@ -47,7 +47,7 @@ func (s *Server) checkRecordReader(r *http.Request, look func(*fsm.State)) error
 // archived answers GET /v1/archived.
 func (s *Server) archived(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var answer api.Archived
-	err := s.checkRecordReader(r, func(state *fsm.State) {
+	err := s.checkAuditLogReader(r, func(state *fsm.State) {
 		if all := state.Archived(); len(all) > 0 {
 			answer.Newest = &all[len(all)-1].Proof
 		}
@@ -60,7 +60,7 @@ func (s *Server) archived(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 // carryover answers GET /v1/carryover.
 func (s *Server) carryover(w http.ResponseWriter, r *http.Request) (any, error) {
-	if err := s.checkRecordReader(r, func(*fsm.State) {}); err != nil {
+	if err := s.checkAuditLogReader(r, func(*fsm.State) {}); err != nil {
 		return nil, err
 	}
 	return nil, s.sendCarryover(w, r)
@@ -142,7 +142,7 @@ func (s *Server) peerTile(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil || isBundle {
 		err = fs.ErrNotExist
 	} else {
-		data, err = s.ownRecord(path)
+		data, err = s.ownAuditLog(path)
 	}
 
 	if errors.Is(err, fs.ErrNotExist) {
@@ -185,7 +185,7 @@ func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
 	}
 	own, err := audit.Open([]byte(s.newestCheckpoint()), chain.Deployment(), chain.Current().LogKeys())
 	if err == nil && chain.Current().MayBe(statement.Operator, a.Person) &&
-		errors.Is(audit.Extends(s.ownRecord, statement.LogHead{Size: a.Size, Root: a.Root}, own.LogHead), audit.ErrForked) {
+		errors.Is(audit.Extends(s.ownAuditLog, statement.LogHead{Size: a.Size, Root: a.Root}, own.LogHead), audit.ErrForked) {
 		return broker.Refusef(broker.Conflict, "pim-ssh audit verify",
 			"the first %d events of the leader's audit log do not have the root hash %s, so no events were dropped", a.Size, a.Root)
 	}

@@ -16,9 +16,9 @@ import (
 	"pim-ssh/broker/fsm"
 )
 
-// recordFile serves a checkpoint or tile of this broker's audit log. Auditors may read everything, and so may
+// auditLogFile serves a checkpoint or tile of this broker's audit log. Auditors may read everything, and so may
 // operators, who make backups. Hosts may read the Merkle tree's hashes but not the events.
-func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error) {
+func (s *Server) auditLogFile(w http.ResponseWriter, r *http.Request) (any, error) {
 	path := strings.TrimPrefix(r.URL.Path, "/v1/")
 	entries := false
 	if path != audit.PathCheckpoint {
@@ -28,14 +28,14 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 		}
 	}
 
-	if err := s.checkRecordAccess(r, entries); err != nil {
+	if err := s.checkAuditLogAccess(r, entries); err != nil {
 		return nil, err
 	}
 	if entries && tiles.IsBefore(s.cluster.First(), path) {
 		return nil, s.refuseArchived(broker.Missing)
 	}
 
-	data, err := s.record(path)
+	data, err := s.auditLog(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "the audit log has no file %s", path)
 	}
@@ -53,9 +53,9 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 	return nil, nil
 }
 
-// checkRecordAccess checks that the caller may read the audit log. Auditors and operators always may. Enrolled hosts
+// checkAuditLogAccess checks that the caller may read the audit log. Auditors and operators always may. Enrolled hosts
 // may unless entries is set, which means the events themselves instead of their hashes.
-func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
+func (s *Server) checkAuditLogAccess(r *http.Request, entries bool) error {
 	key, shown := hostKey(r)
 	if shown && r.Header.Get(api.HeaderProof) == "" {
 		return s.readState(r.Context(), func(state *fsm.State) error {
@@ -66,7 +66,7 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 			return nil
 		})
 	}
-	return s.checkRecordReader(r, func(*fsm.State) {})
+	return s.checkAuditLogReader(r, func(*fsm.State) {})
 }
 
 // awaitCheckpoint waits briefly for the first checkpoint after the broker starts. A host does not count a heartbeat
@@ -86,10 +86,10 @@ func (s *Server) awaitCheckpoint(ctx context.Context) {
 // newestCheckpoint returns the audit log's newest signed checkpoint, or "" if there is none yet. Hosts get it with each
 // heartbeat.
 func (s *Server) newestCheckpoint() string {
-	if s.record == nil {
+	if s.auditLog == nil {
 		return ""
 	}
-	text, err := s.record(audit.PathCheckpoint)
+	text, err := s.auditLog(audit.PathCheckpoint)
 	if err != nil {
 		return ""
 	}

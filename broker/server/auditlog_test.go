@@ -28,13 +28,13 @@ func (s *testBroker) checkpoint(client *api.Client) audit.Signed {
 func TestAuditorAndHostVerifyTheServedRecord(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 	older := s.checkpoint(s.hostClient("db1"))
 	s.grant("erin", "db-admin", "db1", brokertest.Key(t), "carol")
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 	frank := s.clientOf("frank")
 	signed := s.checkpoint(frank)
-	found, err := verifylog.Verify(verifylog.Record{Source: frank.Record(t.Context()), Signed: signed,
+	found, err := verifylog.Verify(verifylog.AuditLog{Source: frank.Record(t.Context()), Signed: signed,
 		Others: []audit.Signed{older}, Pinned: s.deployment.Chain,
 		Now: brokertest.Now()}, nil)
 	if err != nil || found.Grants != 2 || found.Events != s.events() {
@@ -51,7 +51,7 @@ func TestAuditorAndHostVerifyTheServedRecord(t *testing.T) {
 // TestOnlyTilesOfTheRecordAreServed asks for other paths.
 func TestOnlyTilesOfTheRecordAreServed(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 	read := s.clientOf("frank").Record(t.Context())
 	for _, path := range []string{"tile/0/000.p/200", "tile/0/001", "tile/0/000.p/0", "tile/7/000", "tile/entries/",
 		"tile/checkpoint", "tile/0/000.p/1/x", "tile/x"} {
@@ -88,7 +88,7 @@ func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
 	if frame := beat(s.hostClient("db1")); frame.Checkpoint != "" {
 		t.Errorf("before anything is published: %q", frame.Checkpoint)
 	}
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 	signed := s.checkpoint(s.clientOf("frank"))
 	if frame := beat(s.hostClient("db1")); frame.Checkpoint != string(signed.Text) {
 		t.Errorf("a host gets %q", frame.Checkpoint)
@@ -114,13 +114,13 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 			var publisher sync.WaitGroup
 			defer publisher.Wait()
 			defer stop()
-			s.record.Published = published
+			s.publisher.Published = published
 			if publishes {
 				publisher.Go(func() {
 					for isAsked := false; !isAsked && ctx.Err() == nil; <-time.After(time.Millisecond) {
 						isAsked = s.server.streams.all.Total() > 0
 					}
-					s.record.Run(ctx)
+					s.publisher.Run(ctx)
 				})
 			}
 			stream, err := s.hostClient("db1").Watch(ctx, nil)
@@ -141,7 +141,7 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 // A host verifies the record before it opens its stream. Both must need only one TLS handshake.
 func TestStreamReusesTheConnectionOfARead(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 	open := func() int {
 		s.listener.connections.mu.Lock()
 		defer s.listener.connections.mu.Unlock()

@@ -12,14 +12,14 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// entriesOnPage is the number of break-glass sessions in one response. Each has two reports of at most
+// breakglassPerPage is the number of break-glass sessions in one response. Each has two reports of at most
 // statement.MaxPayload.
-const entriesOnPage = 50
+const breakglassPerPage = 50
 
-// entries answers GET /v1/entries, which lists break-glass and console sessions. The state has only the indexes of
+// breakglassSessions answers GET /v1/entries, which lists break-glass and console sessions. The state has only the indexes of
 // their reports, which are read from the audit log after the state's lock is released.
-func (s *Server) entries(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var open []fsm.Entry
+func (s *Server) breakglassSessions(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var open []fsm.BreakglassSession
 	if err := s.readAsCaller(r, func(a personRead) error {
 		if !a.seesAllHosts() {
 			return a.refuseAllHosts()
@@ -31,21 +31,21 @@ func (s *Server) entries(_ http.ResponseWriter, r *http.Request) (any, error) {
 				return broker.Refusef(broker.Invalid, "", "invalid after=%.20q: expected an event index", typed)
 			}
 		}
-		open = slices.DeleteFunc(a.state.Entries(), func(e fsm.Entry) bool { return e.Index <= after })
+		open = slices.DeleteFunc(a.state.BreakglassSessions(), func(e fsm.BreakglassSession) bool { return e.Index <= after })
 		return nil
 	}); err != nil {
 		return nil, err
 	}
 
-	answer := api.Entries{More: len(open) > entriesOnPage}
+	answer := api.BreakglassSessions{More: len(open) > breakglassPerPage}
 	// On error, sessions that the history has not read yet are not marked as drills.
 	if err := s.updateHistory(r.Context()); err == nil {
 		s.history.WithDetector(func(d *alert.Detector) { answer.Drills = new(d.DrillStatus(s.now())) })
 	}
 
-	for _, e := range open[:min(len(open), entriesOnPage)] {
+	for _, e := range open[:min(len(open), breakglassPerPage)] {
 		view := api.EntryView{Index: e.Index, Host: e.Host, At: e.At, More: e.More}
-		s.history.WithDetector(func(d *alert.Detector) { view.Drill = d.DrillOf(summary.EntryID(e.Session, e.Host), e.Index) })
+		s.history.WithDetector(func(d *alert.Detector) { view.Drill = d.DrillOf(summary.BreakglassID(e.Session, e.Host), e.Index) })
 		report, err := s.report(e.Index)
 		if err != nil {
 			return nil, err

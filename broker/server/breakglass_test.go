@@ -10,7 +10,7 @@ import (
 
 func TestEntriesAreServedInPages(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	for i := range entriesOnPage + 1 {
+	for i := range breakglassPerPage + 1 {
 		s.submitReport("db1", statement.Report{What: statement.HostEntered, Session: fmt.Sprintf("e-%d", i+1),
 			Items: []string{"missing: its file"}})
 	}
@@ -22,7 +22,7 @@ func TestEntriesAreServedInPages(t *testing.T) {
 	for _, person := range []statement.Person{"dave", "frank"} {
 		all, err := s.clientOf(person).Entries(t.Context())
 		s.must(err)
-		if len(all) != entriesOnPage+1 {
+		if len(all) != breakglassPerPage+1 {
 			t.Fatalf("%s reads %d entries", person, len(all))
 		}
 		for i, one := range all {

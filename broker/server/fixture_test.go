@@ -33,7 +33,7 @@ type testBroker struct {
 	deployment *brokertest.Deployment
 	node       *cluster.Node
 	server     *Server
-	record     *publish.Publisher // a test publishes it
+	publisher  *publish.Publisher // a test publishes it
 	listener   *Listener
 	address    string
 	hosts      map[statement.HostName]ed25519.PrivateKey
@@ -59,11 +59,11 @@ func newTestBroker(t testing.TB, edit func(*policy.Document), adjust func(*Serve
 		}
 	})
 	s.openNode(listener)
-	s.record = &publish.Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node, Bundles: s.node,
+	s.publisher = &publish.Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node, Bundles: s.node,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	store, err := recordingstore.Open(recordingstore.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
+	store, err := recordingstore.Open(recordingstore.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.publisher.Log})
 	s.must(err)
-	s.server = New(Config{Pieces: store, Cluster: s.node, CA: s.deployment.CA, Seeds: s.deployment.BrokerKey, Record: s.record.Read,
+	s.server = New(Config{Pieces: store, Cluster: s.node, CA: s.deployment.CA, Seeds: s.deployment.BrokerKey, AuditLog: s.publisher.Read,
 		Mailboxes: mailbox.Open(t.TempDir()), Member: soleMember{s.node}, Now: brokertest.Now, Random: rand.Reader,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if adjust != nil {

@@ -60,7 +60,7 @@ func (h *hostStates) put(host statement.HostName, heard heardState) {
 }
 
 // of returns the full states of the named hosts. If hosts is empty, it returns the states of all hosts, with minor
-// findings reduced to a count by withRefusalsOnly.
+// findings reduced to a count by withEssentialFindings.
 func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardState {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -76,7 +76,7 @@ func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardSt
 			continue
 		}
 		if all {
-			heard.state = withRefusalsOnly(heard.state)
+			heard.state = withEssentialFindings(heard.state)
 		}
 		found = append(found, api.HeardState{Host: host, AgeMillis: now.Sub(heard.at).Milliseconds(),
 			State: heard.state})
@@ -84,7 +84,7 @@ func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardSt
 	return found
 }
 
-func withRefusalsOnly(state hoststate.State) hoststate.State {
+func withEssentialFindings(state hoststate.State) hoststate.State {
 	refusals := slices.DeleteFunc(slices.Clone(state.Findings),
 		func(c hoststate.Finding) bool {
 			return len(c.Refuses) == 0 && c.Issuer == "" && len(c.Unrecorded) == 0 && !c.IsAboutDisk()

@@ -162,7 +162,7 @@ func TestARequestAndTheListOfHostsShowAFailingDisk(t *testing.T) {
 	if want := []api.HostRefusal{{Host: "db1", What: "the cause", Next: "the fix"}}; err != nil || !slices.Equal(got.FailingDisks, want) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if listed := withRefusalsOnly(state); len(listed.Findings) != 1 {
+	if listed := withEssentialFindings(state); len(listed.Findings) != 1 {
 		t.Errorf("the list has %+v", listed)
 	}
 }

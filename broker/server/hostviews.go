@@ -26,7 +26,7 @@ import (
 type gathered struct {
 	newest     map[statement.HostName]api.HeardState
 	unanswered []string // the brokers that gave no answer
-	whole      bool     // keep all findings, instead of applying withRefusalsOnly
+	whole      bool     // keep all findings, instead of applying withEssentialFindings
 	older      bool     // some broker predates 0.3.0, so it may serve any host without keeping its state
 }
 
@@ -34,7 +34,7 @@ func (g *gathered) add(states []api.HeardState) {
 	for _, heard := range states {
 		if known, has := g.newest[heard.Host]; !has || heard.AgeMillis < known.AgeMillis {
 			if !g.whole {
-				heard.State = withRefusalsOnly(heard.State)
+				heard.State = withEssentialFindings(heard.State)
 			}
 			g.newest[heard.Host] = heard
 		}

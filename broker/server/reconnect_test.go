@@ -74,14 +74,14 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 			ends = append(ends, grant("erin", some))
 		}
 	}
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 	known := fleet.Config{Chain: s.deployment.Chain.Proofs()}
 	if h.missed > 0 {
 		after := s.events() - 1
 		known.After = &after
 		known.Seen = s.newestHead()
 		s.addUnrelatedEvents(h.missed)
-		s.must(s.record.Once())
+		s.must(s.publisher.Once())
 	}
 	hosts := s.startHosts(known, names)
 	c := reconnectAll(hosts)
@@ -190,7 +190,7 @@ func (s *testBroker) addUnrelatedEvents(n int) {
 // newestHead is the head of the record's newest checkpoint.
 func (s *testBroker) newestHead() *statement.LogHead {
 	s.t.Helper()
-	text, err := s.record.Read(audit.PathCheckpoint)
+	text, err := s.publisher.Read(audit.PathCheckpoint)
 	s.must(err)
 	signed, err := audit.Open(text, s.deployment.Chain.Deployment(), s.deployment.Chain.Current().LogKeys())
 	s.must(err)
@@ -248,7 +248,7 @@ func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
 func BenchmarkEventWithAThousandHostStreams(b *testing.B) {
 	s := newTestBroker(b, nil, nil)
 	names := s.enrolAll(1000)
-	s.must(s.record.Once())
+	s.must(s.publisher.Once())
 	const events = 320
 	cost := func() time.Duration {
 		used := fleet.CPUTime()

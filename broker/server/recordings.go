@@ -123,7 +123,7 @@ func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 
 // checkReadsRecordings accepts only callers who may read the audit log. Holders and approvers are refused, because they
 // could keep the encrypted data until a recipient's key leaks.
-func (s *Server) checkReadsRecordings(r *http.Request) error { return s.checkRecordAccess(r, true) }
+func (s *Server) checkReadsRecordings(r *http.Request) error { return s.checkAuditLogAccess(r, true) }
 
 func (s *Server) recordings(_ http.ResponseWriter, r *http.Request) (any, error) {
 	query, err := recordingQuery(r)

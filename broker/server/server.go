@@ -93,9 +93,9 @@ type Config struct {
 	// FormerSeeds are earlier identity keys of this broker or a lost one. They are only used to re-encrypt TOTP
 	// secrets.
 	FormerSeeds []ed25519.PrivateKey
-	Record      audit.Source    // this broker's audit log: its newest checkpoint and its tiles
-	OwnRecord   audit.Source    // like Record, but never contacts another broker; defaults to Record
-	Published   <-chan struct{} // closed once Record has a checkpoint; if nil, hosts do not wait for one
+	AuditLog    audit.Source    // this broker's audit log: its newest checkpoint and its tiles
+	OwnAuditLog audit.Source    // like AuditLog, but never contacts another broker; defaults to AuditLog
+	Published   <-chan struct{} // closed once AuditLog has a checkpoint; if nil, hosts do not wait for one
 	Now         func() statement.Time
 	Random      io.Reader
 	Log         *slog.Logger
@@ -116,8 +116,8 @@ type Server struct {
 	identity     ed25519.PrivateKey // decrypts TOTP secrets
 	formerKeys   []ed25519.PrivateKey
 	hooks        *hook.Caller
-	record       audit.Source
-	ownRecord    audit.Source
+	auditLog     audit.Source
+	ownAuditLog  audit.Source
 	published    <-chan struct{}
 	publishWait  time.Duration // how long a host's stream waits for the first checkpoint
 	kept         keptEvents
@@ -167,7 +167,7 @@ type Server struct {
 func New(config Config) *Server {
 	s := &Server{
 		cluster: config.Cluster, peer: config.Peer, peers: config.Peers, member: config.Member, ca: config.CA,
-		identity: config.Seeds, hooks: hook.NewCaller(config.Random), record: config.Record, now: config.Now,
+		identity: config.Seeds, hooks: hook.NewCaller(config.Random), auditLog: config.AuditLog, now: config.Now,
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: newAddressSlots(maxFiling),
 		large: newAddressSlots(maxLarge), reporting: newAddressSlots(maxReporting), hostsPerPage: hostsPerPage,
 		knownKeys: ratelimit.Limiter{KeepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
@@ -184,9 +184,9 @@ func New(config Config) *Server {
 
 	s.published = config.Published
 	s.publishWait = 2 * time.Second
-	s.ownRecord = config.OwnRecord
-	if s.ownRecord == nil {
-		s.ownRecord = s.record
+	s.ownAuditLog = config.OwnAuditLog
+	if s.ownAuditLog == nil {
+		s.ownAuditLog = s.auditLog
 	}
 	if s.history == nil {
 		s.history = history.New(config.Cluster, func(summary.Event) {})
@@ -222,7 +222,7 @@ func (s *Server) handlers() map[string]handler {
 		"GET /v1/login/{hash}/{host}":        s.login,
 		"GET /v1/inbox":                      s.requests(inbox),
 		"GET /v1/reviews":                    s.read(reviews),
-		"GET /v1/entries":                    s.entries,
+		"GET /v1/entries":                    s.breakglassSessions,
 		"GET /v1/blocked-keys":               s.read(blockedKeys),
 		"GET /v1/blocked-subjects":           s.read(blockedSubjects),
 		"GET /v1/subjects/{person}":          s.subjectsOf,
@@ -243,8 +243,8 @@ func (s *Server) handlers() map[string]handler {
 		"GET /v1/peer/host-states":           s.peerHostStates,
 		"POST /v1/identity-use":              s.identityUse,
 		"POST /v1/key-pipe/{issuer}":         s.keyPipe,
-		"GET /v1/checkpoint":                 inRounds(s.recordFile),
-		"GET /v1/tile/{path...}":             inRounds(s.recordFile),
+		"GET /v1/checkpoint":                 inRounds(s.auditLogFile),
+		"GET /v1/tile/{path...}":             inRounds(s.auditLogFile),
 		"GET /v1/archived":                   s.archived,
 		"GET /v1/carryover":                  s.carryover,
 		"GET /v1/peer/carryover":             s.peerCarryover,

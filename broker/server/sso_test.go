@@ -204,7 +204,7 @@ func TestReadsBySignIn(t *testing.T) {
 			t.Errorf("%d hosts, want %d: %v", len(hosts.Hosts), want, err)
 		}
 	}
-	d.must(d.record.Once())
+	d.must(d.publisher.Once())
 	ada := d.signIn("ada@corp", "id-ada", "audit")
 	d.checkpoint(ada.Client)
 	if len(ada.events()) != int(d.events()) {

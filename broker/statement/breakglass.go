@@ -54,8 +54,8 @@ func (r Report) Custodians() []Custodian {
 	return all
 }
 
-// checkEntry checks the fields of reports about break-glass sessions and drills.
-func (r Report) checkEntry() error {
+// checkBreakglassSession checks the fields of reports about break-glass sessions and drills.
+func (r Report) checkBreakglassSession() error {
 	if !r.What.Entry() {
 		return nil
 	}
@@ -73,12 +73,12 @@ func (r Report) checkEntry() error {
 		return fmt.Errorf("%s: session %.80q: expected e- followed by a positive number", r.What, r.Session)
 	}
 
-	allowed, err := r.entryItems()
+	allowed, err := r.breakglassItems()
 	if err != nil {
 		return err
 	}
 	for i, item := range r.Items {
-		if err := checkEntryItem(item, allowed); err != nil {
+		if err := checkBreakglassItem(item, allowed); err != nil {
 			return fmt.Errorf("%s: items: %.80q: %w", r.What, item, err)
 		}
 		if slices.Contains(r.Items[:i], item) {
@@ -88,8 +88,8 @@ func (r Report) checkEntry() error {
 	return nil
 }
 
-// entryItems returns the kinds of items that the report may have, which depend on its service and account.
-func (r Report) entryItems() ([]string, error) {
+// breakglassItems returns the kinds of items that the report may have, which depend on its service and account.
+func (r Report) breakglassItems() ([]string, error) {
 	if r.What == HostEntered && (len(r.Items) == 0 || len(r.Items) > maxEntered) {
 		return nil, fmt.Errorf("entered: has %d items, but 1 to %d are required", len(r.Items), maxEntered)
 	}
@@ -113,7 +113,7 @@ func (r Report) entryItems() ([]string, error) {
 	return []string{entered, ItemMissing}, nil
 }
 
-func checkEntryItem(item string, allowed []string) error {
+func checkBreakglassItem(item string, allowed []string) error {
 	at := slices.IndexFunc(allowed, func(kind string) bool {
 		return strings.HasPrefix(item, kind) && len(item) > len(kind)
 	})

@@ -23,21 +23,21 @@ func (d Drill) check() error {
 // MaxSpanned is how many break-glass sessions one review can close.
 const MaxSpanned = 2000
 
-// EntrySpan selects the unreviewed break-glass sessions whose reports lie in a range of event indexes. It is a range
+// BreakglassSpan selects the unreviewed break-glass sessions whose reports lie in a range of event indexes. It is a range
 // rather than a list to keep it small, because the audit log repeats the review for each session.
-type EntrySpan struct {
+type BreakglassSpan struct {
 	First  uint64   `json:"first"`
 	Last   uint64   `json:"last"`
 	Except []uint64 `json:"except,omitempty"` // sorted, unique
 }
 
 // Has reports whether the span has the event with this index.
-func (s EntrySpan) Has(index uint64) bool {
+func (s BreakglassSpan) Has(index uint64) bool {
 	_, excepted := slices.BinarySearch(s.Except, index)
 	return s.First <= index && index <= s.Last && !excepted
 }
 
-func (s EntrySpan) check() error {
+func (s BreakglassSpan) check() error {
 	if s.Last < s.First || len(s.Except) > MaxListed {
 		return fmt.Errorf("review: span: first must not be greater than last, and at most %d exceptions are allowed", MaxListed)
 	}
@@ -51,9 +51,9 @@ func (s EntrySpan) check() error {
 	return nil
 }
 
-// SumOfEntries returns a hash that binds a review to exactly the reports that the reviewer saw. They must be in audit
+// SumOfBreakglass returns a hash that binds a review to exactly the reports that the reviewer saw. They must be in audit
 // log order.
-func SumOfEntries(reports []Hash) Hash {
+func SumOfBreakglass(reports []Hash) Hash {
 	all := []byte("entries\n")
 	for _, report := range reports {
 		all = append(all, report[:]...)

@@ -59,10 +59,10 @@ func (f Factor) check() error {
 // exactly one of Grant and Entry.
 type Review struct {
 	Head   `json:",embed"`
-	Grant  string     `json:"grant,omitzero"` // g-<stem>
-	Entry  Hash       `json:"entry,omitzero"` // hash of the session's report, or SumOfEntries if Span is set
-	Span   *EntrySpan `json:"span,omitzero"`  // from rules 6 on: reviews several break-glass sessions at once
-	Reason string     `json:"reason"`
+	Grant  string          `json:"grant,omitzero"` // g-<stem>
+	Entry  Hash            `json:"entry,omitzero"` // hash of the session's report, or SumOfBreakglass if Span is set
+	Span   *BreakglassSpan `json:"span,omitzero"`  // from rules 6 on: reviews several break-glass sessions at once
+	Reason string          `json:"reason"`
 }
 
 func (Review) kind() Kind { return KindReview }

@@ -71,7 +71,7 @@ func (r Report) checkWhat() error {
 		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
 	}
 	return firstError(inField("command", CheckText(r.Command, MaxCommand)), checkItems(r.Items), r.checkHostKeys(),
-		r.checkCommandRequest(), r.checkEntry(), r.checkAnchor(), r.checkBatch(), r.checkSum(), r.checkFacts())
+		r.checkCommandRequest(), r.checkBreakglassSession(), r.checkAnchor(), r.checkBatch(), r.checkSum(), r.checkFacts())
 }
 
 func (r Report) checkHostKeys() error {

@@ -17,15 +17,15 @@ const ByGrant = "grant"
 
 // The values of Access.State for a break-glass session. For a grant, State is a broker.Phase.
 const (
-	EntryOpen = "open" // the host has reported no end
-	EntryLeft = "left"
+	BreakglassOpen = "open" // the host has reported no end
+	BreakglassLeft = "left"
 )
 
 // Access is one grant or break-glass session, with the activity that hosts reported for it. Its JSON is a released
 // format.
 type Access struct {
 	ID         string               `json:"id"`   // g-… or e-N@HOST
-	Kind       string               `json:"kind"` // ByGrant, or an EntryKind
+	Kind       string               `json:"kind"` // ByGrant, or an BreakglassKind
 	Person     statement.Person     `json:"person"`
 	Custodians []statement.Person   `json:"custodians,omitempty"` // Person is the first
 	SignIn     *SignIn              `json:"sign_in,omitzero"`     // the requester's SSO identity
@@ -152,7 +152,7 @@ func (a *Access) Done() string {
 // Ending describes how the access ended, by whom, when and why.
 func (a *Access) Ending() string {
 	text := a.State
-	if a.State == EntryOpen {
+	if a.State == BreakglassOpen {
 		text = "no end reported"
 	}
 	if a.EndedBy != "" && (a.EndedBy != a.Person || a.State != string(broker.PhaseReturned)) {
@@ -289,9 +289,9 @@ func (a *Access) addReport(row Event, r statement.Report) {
 			a.Residue = append(a.Residue, row.Actor+": "+found.Summary())
 		}
 	case statement.HostEntered:
-		a.Kind = EntryKind(r)
+		a.Kind = BreakglassKind(r)
 		a.From = row.Happened
-		a.State = EntryOpen
+		a.State = BreakglassOpen
 		if a.Kind == ByGap {
 			a.State = ByGap
 			a.EndedAt = a.From
@@ -301,7 +301,7 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		a.Logins = 1
 		a.Accounts = []statement.Account{r.Account}
 	case statement.HostLeft:
-		a.State = EntryLeft
+		a.State = BreakglassLeft
 		a.EndedAt = row.Happened
 		for _, item := range r.Items {
 			if strings.HasPrefix(item, statement.ItemRecording) {

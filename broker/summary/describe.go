@@ -115,7 +115,7 @@ func describe(ev event.Event, row *Event) (what string) {
 		return "reviewed" + ownNote(e.Own)
 	case *event.EntryReviewed:
 		row.Why = Body[statement.Review](e.Proof).Reason
-		return "reviewed " + EntryID(e.Session, e.Host) + ownNote(e.Own)
+		return "reviewed " + BreakglassID(e.Session, e.Host) + ownNote(e.Own)
 	case *event.GrantStarted:
 		return "started"
 	case *event.RenewalAsked:
@@ -269,7 +269,7 @@ func reportText(r statement.Report) string {
 		}
 		return fmt.Sprintf("requested %s: sudo -u %s %s", r.Asked.Role, r.Asked.As, r.Command)
 	case statement.HostEntered:
-		return fmt.Sprintf("%s: session began, %s: %s", r.Session, EntryKind(r), strings.Join(r.Items, "; "))
+		return fmt.Sprintf("%s: session began, %s: %s", r.Session, BreakglassKind(r), strings.Join(r.Items, "; "))
 	case statement.HostLeft:
 		return fmt.Sprintf("%s: session ended: %s", r.Session, cmp.Or(strings.Join(r.Items, "; "), "no sudo commands"))
 	case statement.HostDrilled:
@@ -321,17 +321,19 @@ const (
 	ByGap        = "gap" // the host's files of break-glass sessions are incomplete
 )
 
-// EntryID returns the ID of a break-glass session: e-N@HOST.
-func EntryID(session string, host statement.HostName) string { return session + "@" + string(host) }
+// BreakglassID returns the ID of a break-glass session: e-N@HOST.
+func BreakglassID(session string, host statement.HostName) string {
+	return session + "@" + string(host)
+}
 
-// IsEntry reports whether an ID belongs to a break-glass session or a drill, rather than a request or grant.
-func IsEntry(id string) bool { return strings.HasPrefix(id, "e-") || strings.HasPrefix(id, "d-") }
+// IsBreakglass reports whether an ID belongs to a break-glass session or a drill, rather than a request or grant.
+func IsBreakglass(id string) bool { return strings.HasPrefix(id, "e-") || strings.HasPrefix(id, "d-") }
 
 // DrillID is the id of a drill: d- and the index of its first announcement.
 func DrillID(first uint64) string { return fmt.Sprint("d-", first) }
 
-// EntryKind returns how a host was entered: ByBreakglass, ByConsole, or ByGap if the host does not know.
-func EntryKind(r statement.Report) string {
+// BreakglassKind returns how a host was entered: ByBreakglass, ByConsole, or ByGap if the host does not know.
+func BreakglassKind(r statement.Report) string {
 	switch r.Service {
 	case "sshd":
 		return ByBreakglass

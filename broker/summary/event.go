@@ -128,7 +128,7 @@ func (e *Event) setReport(r statement.Report) {
 		e.Why = r.Why
 	}
 	if r.Grant == "" && strings.HasPrefix(r.Session, "e-") {
-		e.Entry = EntryID(r.Session, statement.HostName(e.Actor))
+		e.Entry = BreakglassID(r.Session, statement.HostName(e.Actor))
 	}
 	if r.Asked != nil {
 		e.Role = r.Asked.Role

@@ -43,7 +43,7 @@ func SubjectOf(ev event.Event) Subject {
 	case *event.GrantOpened:
 		return Subject{By: e.Grant.Person, Person: e.Grant.Person, Stem: e.Grant.Stem}
 	case *event.EntryReviewed:
-		s.Entry = EntryID(e.Session, e.Host)
+		s.Entry = BreakglassID(e.Session, e.Host)
 	}
 	return s
 }

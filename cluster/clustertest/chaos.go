@@ -341,7 +341,7 @@ func (r *Run) readFinal(ctx context.Context, name statement.BrokerName) error {
 		return err
 	}
 	var err error
-	if e.from, e.leaves, err = r.readRecord(l, e.index); err == nil {
+	if e.from, e.leaves, err = r.readAuditLog(l, e.index); err == nil {
 		r.final = append(r.final, e)
 	}
 	return err

@@ -304,8 +304,8 @@ func (r *Run) checkAudit() []string {
 			wrong = append(wrong, fmt.Sprintf("%s: %v", e.name, err))
 			continue
 		}
-		record := verifylog.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: r.world().Chain, Now: e.now}
-		if _, err := verifylog.Verify(record, nil); err != nil {
+		auditLog := verifylog.AuditLog{Source: tiles.FromFS(files), Signed: signed, Pinned: r.world().Chain, Now: e.now}
+		if _, err := verifylog.Verify(auditLog, nil); err != nil {
 			wrong = append(wrong, fmt.Sprintf("audit verify of %s: %v", e.name, err))
 		}
 
@@ -316,8 +316,8 @@ func (r *Run) checkAudit() []string {
 			isBundle, _ := tiles.CheckPath(path) // paths from Grow are valid
 			return isBundle && tiles.IsBefore(e.from.Size(), path)
 		})
-		record.From = e.from
-		if _, err := verifylog.Verify(record, nil); err != nil {
+		auditLog.From = e.from
+		if _, err := verifylog.Verify(auditLog, nil); err != nil {
 			wrong = append(wrong, fmt.Sprintf("audit verify of %s from its carryover: %v", e.name, err))
 		}
 	}

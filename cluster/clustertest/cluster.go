@@ -325,7 +325,7 @@ func (b *Broker) startProcess() error {
 	}
 
 	l.node = node
-	l.edge = server.New(server.Config{Cluster: node, CA: b.cluster.Deployment.CA, Record: noRecord, Now: b.now,
+	l.edge = server.New(server.Config{Cluster: node, CA: b.cluster.Deployment.CA, AuditLog: noAuditLog, Now: b.now,
 		Random: rand.Reader,
 		Log:    slog.New(slog.NewTextHandler(b.cluster.log.of(b.Name), &slog.HandlerOptions{Level: slog.LevelError}))})
 	l.dropping.Go(func() { node.DropArchived(l.ctx, l) })
@@ -340,7 +340,7 @@ func (b *Broker) startProcess() error {
 	return nil
 }
 
-func noRecord(string) ([]byte, error) { return nil, fs.ErrNotExist }
+func noAuditLog(string) ([]byte, error) { return nil, fs.ErrNotExist }
 
 // watchdog ends the process when its node reports a fatal error, as pim-brokerd does.
 func (l *process) watchdog() {

@@ -127,9 +127,9 @@ func (r *Run) checkDisk(ctx context.Context, name statement.BrokerName) error {
 	return nil
 }
 
-// readRecord returns a broker's archive snapshot and its whole audit log, which is the archived events followed by the
+// readAuditLog returns a broker's archive snapshot and its whole audit log, which is the archived events followed by the
 // broker's own.
-func (r *Run) readRecord(l *process, end uint64) (*carryover.Carryover, [][]byte, error) {
+func (r *Run) readAuditLog(l *process, end uint64) (*carryover.Carryover, [][]byte, error) {
 	from, err := l.node.Carryover()
 	if err != nil {
 		return nil, nil, err

@@ -67,8 +67,8 @@ func sealedEnd(tx *bbolt.Tx) uint64 {
 
 // bundlePath returns the name of a bundle's file: events/000.gz, events/x001/067.gz.
 func (l *EventLog) bundlePath(n uint64) string {
-	inRecord := tiles.BundlePath(n, audit.Width)
-	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inRecord, "tile/entries/")+tiles.GzipSuffix)
+	inAuditLog := tiles.BundlePath(n, audit.Width)
+	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inAuditLog, "tile/entries/")+tiles.GzipSuffix)
 }
 
 // sealedEvents are the events of consecutive gzip members, with the index and running checksum at which they begin.

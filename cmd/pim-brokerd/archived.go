@@ -20,9 +20,9 @@ const tileTimeout = 2 * time.Second
 
 // readers implements cluster.Readers for the components that must finish with events before they are dropped.
 type readers struct {
-	record   *publish.Publisher
-	history  history.Runner
-	notifier *notify.Notifier
+	publisher *publish.Publisher
+	history   history.Runner
+	notifier  *notify.Notifier
 }
 
 // Needs returns an error if a notification destination or SIEM export still needs any of the first size events.
@@ -30,7 +30,7 @@ func (r readers) Needs(size uint64) error { return r.notifier.Needs(size) }
 
 // Release makes the audit log publisher and the history store everything that they derive from the first size events.
 func (r readers) Release(ctx context.Context, size uint64) error {
-	if err := r.record.Release(ctx, size); err != nil {
+	if err := r.publisher.Release(ctx, size); err != nil {
 		return err
 	}
 	return r.history.Release(ctx, size)

@@ -58,10 +58,10 @@ func (r *archiving) report(report statement.Report) api.Answer {
 // checkpoint waits for a broker's checkpoint of more than so many events.
 func (r *archiving) checkpoint(name statement.BrokerName, events uint64) (signed audit.Signed) {
 	r.t.Helper()
-	record := r.at(name, "frank").Record(r.t.Context())
+	auditLog := r.at(name, "frank").Record(r.t.Context())
 	chain := r.deployment.Chain
 	r.waitFor("a checkpoint", func() bool {
-		text, _ := record(audit.PathCheckpoint)
+		text, _ := auditLog(audit.PathCheckpoint)
 		signed, _ = audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
 		return signed.Size > events
 	})
@@ -114,7 +114,7 @@ func (r *archiving) waitForDrop(names ...statement.BrokerName) {
 	last := tiles.BundlePath(r.carryover.Size()/audit.Width-1, audit.Width)
 	for _, name := range names {
 		r.waitFor("the bundles are removed", func() bool {
-			left, _ := filepath.Glob(filepath.Join(r.brokers[name].dir, recordDir, last+"*"))
+			left, _ := filepath.Glob(filepath.Join(r.brokers[name].dir, auditLogDir, last+"*"))
 			return len(left) == 0
 		})
 	}
@@ -178,7 +178,7 @@ func TestEverythingWorksAfterDropsAndOnNewBrokers(t *testing.T) {
 	r.waitForDrop(away, "b4")
 	r.waitForLog("b4", "starting from another broker's archive snapshot")
 	r.waitFor("the old tiles come by themselves", func() bool {
-		_, err := os.Stat(filepath.Join(r.brokers["b4"].dir, recordDir, "tile/0/001"))
+		_, err := os.Stat(filepath.Join(r.brokers["b4"].dir, auditLogDir, "tile/0/001"))
 		return err == nil
 	})
 	r.checkAnswers(was, r.names...)
@@ -186,9 +186,9 @@ func TestEverythingWorksAfterDropsAndOnNewBrokers(t *testing.T) {
 	t.Log("the leader loses its record and its history, and gets them back")
 	leader := r.leader()
 	r.kill(leader)
-	r.must(errors.Join(os.RemoveAll(filepath.Join(r.brokers[leader].dir, recordDir)),
+	r.must(errors.Join(os.RemoveAll(filepath.Join(r.brokers[leader].dir, auditLogDir)),
 		os.Remove(filepath.Join(r.brokers[leader].dir, historyFile))))
-	write(t, filepath.Join(r.brokers["b4"].dir, recordDir, "tile/0"), "000", "altered")
+	write(t, filepath.Join(r.brokers["b4"].dir, auditLogDir, "tile/0"), "000", "altered")
 	r.start(leader)
 	r.checkAnswers(was, leader, "b4")
 	newest := r.report(statement.Report{What: statement.SessionRefused, Account: "deploy", Why: "no grant"}).Index

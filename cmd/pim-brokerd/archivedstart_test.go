@@ -169,7 +169,7 @@ func (r *testCluster) msUntilReady(name statement.BrokerName) float64 {
 func (r *testCluster) timeNewBroker(name statement.BrokerName) float64 {
 	dir := r.brokers[name].dir
 	runProgram(r.t, 0, "quarantine", "--dir", dir)
-	r.must(errors.Join(os.RemoveAll(filepath.Join(dir, recordDir)), os.RemoveAll(filepath.Join(dir, historyFile))))
+	r.must(errors.Join(os.RemoveAll(filepath.Join(dir, auditLogDir)), os.RemoveAll(filepath.Join(dir, historyFile))))
 	disk := r.join(name)
 	r.brokers[name].output.reset()
 	r.start(name)

@@ -22,7 +22,7 @@ func (p *process) checkRecord(before ...audit.Signed) audit.Signed {
 		if err != nil {
 			p.t.Fatal(err)
 		}
-		found, err := verifylog.Verify(verifylog.Record{Source: source, Signed: signed, Others: before, Pinned: p.chain,
+		found, err := verifylog.Verify(verifylog.AuditLog{Source: source, Signed: signed, Others: before, Pinned: p.chain,
 			Now: brokertest.Now()}, nil)
 		if err != nil {
 			p.t.Fatalf("after %d events: %v\n%s", found.Events, err, p.output)

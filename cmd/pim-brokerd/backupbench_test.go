@@ -33,9 +33,9 @@ func BenchmarkBackup(b *testing.B) {
 				n++
 				answer, err := r.submit(r.as("erin"), r.ask("erin"))
 				r.must(err)
-				record := r.as("frank").Record(b.Context())
+				auditLog := r.as("frank").Record(b.Context())
 				r.waitFor("the checkpoint", func() bool {
-					text, _ := record(audit.PathCheckpoint)
+					text, _ := auditLog(audit.PathCheckpoint)
 					signed, _ := verifylog.OpenCheckpoint(r.deployment.Chain, text)
 					return signed.Size > answer.Index
 				})

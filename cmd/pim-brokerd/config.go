@@ -31,7 +31,7 @@ const (
 	identityFile = "identity"
 	caFile       = "ca"
 	logFile      = "log"
-	recordDir    = "record"
+	auditLogDir  = "record"
 	historyFile  = "history"
 	cursorsFile  = "deliveries.json"
 )

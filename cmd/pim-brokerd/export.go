@@ -80,7 +80,7 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 	if err != nil {
 		return audit.Signed{}, nil, err
 	}
-	signed, err := signRecord(c, found, log)
+	signed, err := signAuditLog(c, found, log)
 	if err != nil {
 		return audit.Signed{}, nil, err
 	}
@@ -90,7 +90,7 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 		return audit.Signed{}, nil, err
 	}
 	head := backup.Head{Signed: signed.Text, From: found.Carryover}
-	err = backup.Write(out, backup.Record, head, keys, func(sealed *backup.Writer) error {
+	err = backup.Write(out, backup.BackupKind, head, keys, func(sealed *backup.Writer) error {
 		for leaf, err := range found.Events() {
 			if err == nil {
 				err = sealed.Add(leaf)
@@ -107,9 +107,9 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 	return signed, found, nil
 }
 
-// signRecord verifies the salvaged events and signs a checkpoint for them with this broker's log key. It fails if they
+// signAuditLog verifies the salvaged events and signs a checkpoint for them with this broker's log key. It fails if they
 // contradict a checkpoint that the broker signed earlier.
-func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed, error) {
+func signAuditLog(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed, error) {
 	tree := tiles.TreeAfter(found.Carryover.Edge(), nil)
 	for leaf, err := range found.Events() {
 		if err != nil {
@@ -151,7 +151,7 @@ const endOfTime = statement.Time(1) << 40
 
 // signedBefore reads the newest checkpoint that this broker published, if it ever did.
 func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]verifylog.Seen, error) {
-	text, err := os.ReadFile(filepath.Join(dir, recordDir, audit.PathCheckpoint))
+	text, err := os.ReadFile(filepath.Join(dir, auditLogDir, audit.PathCheckpoint))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

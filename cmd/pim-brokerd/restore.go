@@ -105,7 +105,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 	}
 	disk.Events = checkedEntries(disk.From.Edge(), again.Events, body.RestoredHead())
 	disk.Finish = func() error {
-		if err := errors.Join(noteRestore(c.Dir, disk.Proof), moveRecordAside(c.Dir, body.Epoch)); err != nil {
+		if err := errors.Join(noteRestore(c.Dir, disk.Proof), moveAuditLogAside(c.Dir, body.Epoch)); err != nil {
 			return err
 		}
 		return errors.Join(copyOldTiles(c.Dir, archive, disk.From.Edge()), atomicfile.SyncDir(c.Dir))
@@ -118,7 +118,7 @@ func openRestoreFile(file *os.File, key age.Identity) (storage.Restored, error) 
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return storage.Restored{}, err
 	}
-	head, entries, err := backup.Open(file, backup.Restore, key)
+	head, entries, err := backup.Open(file, backup.RestoreKind, key)
 	if errors.Is(err, backup.ErrKey) {
 		err = errors.New("this broker cannot decrypt the file, because its identity key is not in the policy that " +
 			"the file was created for")
@@ -185,9 +185,9 @@ func checkedEntries(from tiles.Edge, entries iter.Seq2[[]byte, error], head stat
 	}
 }
 
-// moveRecordAside renames the old audit log's directory. It deletes nothing, because the audit log is evidence.
-func moveRecordAside(dir string, epoch uint64) error {
-	from := filepath.Join(dir, recordDir)
+// moveAuditLogAside renames the old audit log's directory. It deletes nothing, because the audit log is evidence.
+func moveAuditLogAside(dir string, epoch uint64) error {
+	from := filepath.Join(dir, auditLogDir)
 	for n := 0; ; n++ {
 		to := from + "-before-epoch-" + strconv.FormatUint(epoch, 10)
 		if n > 0 {

@@ -82,7 +82,7 @@ func (r *backingUp) quarantine(newMachines bool) {
 		r.kill(name)
 		dir := r.brokers[name].dir
 		runProgram(r.t, 0, "quarantine", "--dir", dir)
-		if records, _ := filepath.Glob(filepath.Join(dir, recordDir+"*")); newMachines {
+		if records, _ := filepath.Glob(filepath.Join(dir, auditLogDir+"*")); newMachines {
 			for _, path := range append(records, filepath.Join(dir, historyFile)) {
 				r.must(os.RemoveAll(path))
 			}
@@ -192,14 +192,14 @@ func (r *backingUp) wantForgeriesRefused(name string) {
 	r.must(err)
 	data, err := os.ReadFile(r.dave.file(name))
 	r.must(err)
-	head, leaves, err := backup.Open(bytes.NewReader(data), backup.Record, key)
+	head, leaves, err := backup.Open(bytes.NewReader(data), backup.BackupKind, key)
 	r.must(err)
 	changed := bytes.Clone(head.From.Bytes())
 	changed[len(changed)-2] ^= 1 // in a kept event, which neither the root nor the signed state covers
 	head.From, err = carryover.Parse(changed)
 	r.must(err)
 	var forged bytes.Buffer
-	out, err := backup.NewWriter(&forged, backup.Record, head, key.Recipient())
+	out, err := backup.NewWriter(&forged, backup.BackupKind, head, key.Recipient())
 	r.must(err)
 	for leaf, err := range leaves {
 		r.must(errors.Join(err, out.Add(leaf)))
@@ -269,7 +269,7 @@ func TestAStoppedRestoreOrBackupCanBeRepeated(t *testing.T) {
 	t.Logf("%d full disks, %d kills", failures, kills)
 	r.restoreOn("b3", file)
 	for _, name := range r.names {
-		_, err := os.Stat(filepath.Join(r.brokers[name].dir, recordDir, "tile/0/000"))
+		_, err := os.Stat(filepath.Join(r.brokers[name].dir, auditLogDir, "tile/0/000"))
 		r.must(err)
 	}
 	r.goOn(r.person("frank"))

@@ -32,7 +32,7 @@ func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
 
 // newestEpoch returns the highest epoch in this broker's audit log directories, including those that were moved aside.
 func newestEpoch(dir string) (newest uint64) {
-	published, _ := fs.Glob(os.DirFS(dir), recordDir+"*/epoch-*") // the pattern is well formed
+	published, _ := fs.Glob(os.DirFS(dir), auditLogDir+"*/epoch-*") // the pattern is well formed
 	for _, name := range published {
 		epoch, _ := strconv.ParseUint(strings.TrimPrefix(path.Base(name), "epoch-"), 10, 32)
 		newest = max(newest, epoch)

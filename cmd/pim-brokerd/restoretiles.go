@@ -17,7 +17,7 @@ import (
 // causes a warning.
 func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	var sources []audit.Source
-	earlier, _ := fs.Glob(os.DirFS(dir), recordDir+"-before-epoch-*") // the pattern is well formed
+	earlier, _ := fs.Glob(os.DirFS(dir), auditLogDir+"-before-epoch-*") // the pattern is well formed
 	for _, name := range earlier {
 		sources = append(sources, tiles.FromFS(os.DirFS(filepath.Join(dir, name))))
 	}
@@ -25,8 +25,8 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 		sources = append(sources, tiles.FromFS(os.DirFS(archive)))
 	}
 
-	record := filepath.Join(dir, recordDir)
-	copied := edge.Over(tiles.FromFS(os.DirFS(record)))
+	auditLog := filepath.Join(dir, auditLogDir)
+	copied := edge.Over(tiles.FromFS(os.DirFS(auditLog)))
 	missing := 0
 	first := ""
 	for name := range tiles.FullTiles(0, edge.Size) { // each tile comes after those that are needed to verify it
@@ -39,7 +39,7 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 			continue
 		}
 
-		path := filepath.Join(record, name)
+		path := filepath.Join(auditLog, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	if missing > 0 {
 		fmt.Fprintf(os.Stderr, "pim-brokerd: hash tiles of archived events are missing or altered (%d, starting with "+
 			"%s). Audits and backups require them. If no other broker has them, restore with --archive DIR, or later "+
-			"copy the archive's tile directory, without its entries subdirectory, into %s\n", missing, first, record)
+			"copy the archive's tile directory, without its entries subdirectory, into %s\n", missing, first, auditLog)
 	}
 	return nil
 }

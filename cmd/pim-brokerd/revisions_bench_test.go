@@ -63,7 +63,7 @@ func (r *testCluster) awaitPublished(name statement.BrokerName, events uint64) {
 	auditor := r.at(name, "frank")
 	chain := r.deployment.Chain
 	for end := time.Now().Add(20 * waitTimeout); time.Now().Before(end); pause(r.t.Context(), time.Second) {
-		text, _ := os.ReadFile(filepath.Join(r.brokers[name].dir, recordDir, audit.PathCheckpoint))
+		text, _ := os.ReadFile(filepath.Join(r.brokers[name].dir, auditLogDir, audit.PathCheckpoint))
 		signed, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
 		if err != nil || signed.Size < events {
 			continue

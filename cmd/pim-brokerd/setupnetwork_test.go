@@ -168,7 +168,7 @@ func TestThreatANewBrokerCannotSwapItsKeysOrThePolicy(t *testing.T) {
 	chain := dave.read(userChain)
 	b1.kill()
 	runProgram(t, 0, "quarantine", "--dir", b1.dir)
-	check(t, os.RemoveAll(filepath.Join(b1.dir, recordDir)))
+	check(t, os.RemoveAll(filepath.Join(b1.dir, auditLogDir)))
 	second := b1.line()
 	b1.start()
 	mallory.init(0, second)

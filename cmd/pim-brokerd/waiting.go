@@ -221,7 +221,7 @@ func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup,
 }
 
 func hasPublished(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, recordDir, audit.PathCheckpoint))
+	_, err := os.Stat(filepath.Join(dir, auditLogDir, audit.PathCheckpoint))
 	return err == nil
 }
 

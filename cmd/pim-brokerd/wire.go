@@ -174,13 +174,13 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	parts, ctx := errgroup.WithContext(running)
 
 	published := make(chan struct{})
-	record := &publish.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
+	publisher := &publish.Publisher{Dir: filepath.Join(m.config.Dir, auditLogDir), Key: m.secrets.log, Events: node,
 		Bundles: node, Log: m.log, Others: m.othersTiles, Published: published}
 	oversight := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY"))
 	decisions := metrics.NewTimedCluster(node)
 	m.pieces = m.openPieces()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
-		Seeds: m.secrets.private, Record: record.Read, OwnRecord: record.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
+		Seeds: m.secrets.private, AuditLog: publisher.Read, OwnAuditLog: publisher.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
 		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
 		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces, Published: published,
 		Mailboxes: mailbox.Open(filepath.Join(m.config.Dir, "mailboxes"))})
@@ -193,12 +193,12 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	parts.Go(func() error { return m.stopIfClone(ctx) })
 	parts.Go(func() error { defer stop(); return m.handOverAtStop(stopSignal, ctx, node) })
 	for _, run := range []func(context.Context){ // these log their errors and go on
-		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,
+		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, publisher.Run, oversight.history.Run, oversight.writeJournal,
 		oversight.notifier.Run, oversight.exporter(srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
 		srv.WarnOfFillingDisks, func(ctx context.Context) { m.disk.Run(ctx, m.log) },
-		srv.KeepPieces, srv.SumRefusals, record.FetchOldTiles,
+		srv.KeepPieces, srv.SumRefusals, publisher.FetchOldTiles,
 		func(ctx context.Context) {
-			node.DropArchived(ctx, readers{record, oversight.history, oversight.notifier})
+			node.DropArchived(ctx, readers{publisher, oversight.history, oversight.notifier})
 		},
 	} {
 		parts.Go(func() error { run(ctx); return nil })

@@ -121,7 +121,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 		r.Findings = append(r.Findings, doctor.CheckLogins(ctx, p)...)
 	}
 	if err == nil && !e.enforcement && !e.trial {
-		if id, err := machineID(); err == nil && storage.IsOfOtherMachine(spoolDir, id) {
+		if id, err := machineID(); err == nil && storage.IsOfOtherMachine(agentDirPath, id) {
 			r.Findings = append(r.Findings, finding.New(finding.MachineCopied, "/etc/machine-id",
 				"the agent cannot start, because this host was enrolled with a different machine-id", storage.ReplaceHint))
 		}
@@ -140,14 +140,14 @@ func hostState() doctor.HostState {
 	p := doctor.HostState{Platform: platform, Exempt: config.Exempt, ExemptKeys: config.ExemptKeys,
 		Accept: config.Accept, Settings: why,
 		Broker: config.Broker, Uplink: config.uplink(),
-		Entries: entryFiles, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
+		BreakglassFiles: breakglassFiles, AgentDir: agentDirPath, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
-		Addresses: storage.ReadAddresses(spoolDir, program.NewLog())}
+		Addresses: storage.ReadAddresses(agentDirPath, program.NewLog())}
 	if config.Pool != nil {
 		p.Pool = poolState(*config.Pool)
 	}
-	p.Chain, p.Host, p.Unread = storage.ReadPolicy(spoolDir, program.NewLog())
+	p.Chain, p.Host, p.Unread = storage.ReadPolicy(agentDirPath, program.NewLog())
 	return p
 }
 

@@ -50,5 +50,5 @@ func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 func poolState(s pool.Settings) doctor.Pool {
 	failure := pool.LastFailure(runDir)
 	return doctor.Pool{Key: s.Key, TokenCommand: s.TokenCommand, RenewalError: failure.Why, OldAddress: failure.OldAddress,
-		TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog()), ImageExpires: s.ImageExpires()}
+		TokenCreated: storage.ReadPoolTokenTime(agentDirPath, program.NewLog()), ImageExpires: s.ImageExpires()}
 }

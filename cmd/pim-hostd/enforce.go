@@ -77,15 +77,15 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 
 // planHere returns the configuration that the stored policy and host.yaml require on this host.
 func planHere(config config) (hostPlan, error) {
-	spool, err := openSpool(program.NewLog())
+	agentDir, err := openAgentDir(program.NewLog())
 	if err != nil {
 		return hostPlan{}, err
 	}
-	chain, host, err := spool.Policy()
+	chain, host, err := agentDir.Policy()
 	if err != nil {
 		return hostPlan{}, err
 	}
-	if spool.HasLostRevisions(chain) {
+	if agentDir.HasLostRevisions(chain) {
 		return hostPlan{}, errors.New("this host has lost its newest policy revisions; wait until the agent has fetched them again")
 	}
 

@@ -19,7 +19,7 @@ func enrol(tokenFile string, keyType statement.KeyType) error {
 	if err != nil {
 		return err
 	}
-	spool, err := openSpool(program.NewLog())
+	agentDir, err := openAgentDir(program.NewLog())
 	if err != nil {
 		return err
 	}
@@ -29,10 +29,10 @@ func enrol(tokenFile string, keyType statement.KeyType) error {
 	}
 
 	next := "systemctl enable --now pim-hostd.socket pim-hostd.service"
-	if spool.MayEnrolAgain() {
+	if agentDir.MayEnrolAgain() {
 		next = "systemctl restart pim-hostd"
 	}
-	host, err := spool.Enrol(text.Decode(data), machineID, keyType, random)
+	host, err := agentDir.Enrol(text.Decode(data), machineID, keyType, random)
 	if err != nil {
 		return err
 	}

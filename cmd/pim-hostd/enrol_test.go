@@ -39,6 +39,6 @@ func TestEnrolReplacesAnEnrolmentOnlyAfterTheHostWasRemoved(t *testing.T) {
 	h.write("/run/token", "not a token")
 	refused(enrol("/run/token", statement.Ed25519))
 
-	h.write(spoolDir+"/"+storage.RemovalFile, "{}")
+	h.write(agentDirPath+"/"+storage.RemovalFile, "{}")
 	enrolled("db2", "systemctl restart")
 }

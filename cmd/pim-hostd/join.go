@@ -51,7 +51,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 		hostname, _ := os.Hostname() // a pool refuses an empty host name
 		m.Replacement = &join.Replacement{RunDir: runDir, IsEnforcing: enforce.Enforcing(), Hostname: hostname,
 			Addresses: doctor.OwnAddresses,
-			Confirm:   func(next *storage.Spool) error { return confirmEnrolment(ctx, next, !yes) }}
+			Confirm:   func(next *storage.AgentDir) error { return confirmEnrolment(ctx, next, !yes) }}
 		if config, _ := readConfig(configFile); config.Pool != nil { // joiningMachine has reported any error
 			m.Replacement.Address = config.Pool.Address
 		}
@@ -60,15 +60,15 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	if err := enrolWithLine(ctx, m, line, enforces); err != nil {
 		return joined{}, err
 	}
-	if err := awaitContact(ctx, m.Spool); err != nil {
+	if err := awaitContact(ctx, m.AgentDir); err != nil {
 		return joined{}, err
 	}
 
-	chain, host, err := m.Spool.Policy()
+	chain, host, err := m.AgentDir.Policy()
 	if err != nil {
 		return joined{}, err
 	}
-	held, err := m.Spool.LoadEnrolment()
+	held, err := m.AgentDir.LoadEnrolment()
 	if err != nil {
 		return joined{}, err
 	}
@@ -78,7 +78,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	}
 	fmt.Fprintf(stdout, "enrolled as %s%s\n", host.Name, labels(host.Labels))
 
-	if err := confirmEnrolment(ctx, m.Spool, enforces && !yes && !enforce.Enforcing()); err != nil {
+	if err := confirmEnrolment(ctx, m.AgentDir, enforces && !yes && !enforce.Enforcing()); err != nil {
 		return joined{}, err
 	}
 	hasWayBack := chain.Current().Breakglass != nil
@@ -96,7 +96,7 @@ func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {
 	config.Proxy = cmp.Or(config.Proxy, os.Getenv("PIM_SSH_PROXY"))
 	m := &join.Machine{Uplink: config.uplink(), Broker: config.Broker, KeyType: keyType, Random: random, Log: program.NewLog(),
 		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clock.Clock{Wall: time.Now, After: time.After}}
-	if m.Spool, err = openSpool(m.Log); err != nil {
+	if m.AgentDir, err = openAgentDir(m.Log); err != nil {
 		return nil, err
 	}
 	m.ID, err = machineID()
@@ -147,7 +147,7 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	if err := m.Enrol(ctx, in); err != nil {
 		return err
 	}
-	return startAgent(ctx, !m.Spool.Has(storage.EnrolledFile))
+	return startAgent(ctx, !m.AgentDir.Has(storage.EnrolledFile))
 }
 
 // joinPool enrols as enrol --pool does, and leaves the renewal of the host's token to that command's timer.

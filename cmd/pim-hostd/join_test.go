@@ -165,7 +165,7 @@ func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
 	h.must(os.Remove(configFile))
 
 	// The user gives up once the agent has been started, and before it has reached a broker.
-	h.must(os.Remove(spoolDir + "/" + storage.ContactFile))
+	h.must(os.Remove(agentDirPath + "/" + storage.ContactFile))
 	h.must(unix.Mkfifo("/run/started", 0o600))
 	h.tool("systemctl", `test "$1 $2" != "start pim-hostd.service" ||
 		(while kill -0 $$; do :; done; echo >/run/started) >/dev/null 2>&1 &`)
@@ -239,7 +239,7 @@ func TestJoinWithAPoolsLineLeavesRenewalButNotTheModeToTheTimer(t *testing.T) {
 		doc.V = policy.Version
 		doc.Breakglass = h.Custodians(3600)
 	})
-	h.must(h.spool().PutPolicy(h.Chain))
+	h.must(h.agentDir().PutPolicy(h.Chain))
 	_, err = h.join(line, true)
 	h.want(err, noSystemd)
 	if len(b.Posted()) != 1 {

@@ -106,10 +106,10 @@ func checkBeforeJoining(ctx context.Context, mustPass bool) error {
 }
 
 // awaitContact waits until the agent has heard from a broker, and so has the current policy.
-func awaitContact(ctx context.Context, spool *storage.Spool) error {
+func awaitContact(ctx context.Context, agentDir *storage.AgentDir) error {
 	ctx, cancel := context.WithTimeout(ctx, contactLimit)
 	defer cancel()
-	for !spool.Has(storage.ContactFile) {
+	for !agentDir.Has(storage.ContactFile) {
 		if !backoff.Sleep(ctx, 100*time.Millisecond) {
 			return broker.Refusef(broker.Unavailable, "pim-hostd doctor; then repeat this command",
 				"this host is enrolled, but its agent has not reached a broker")

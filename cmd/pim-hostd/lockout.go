@@ -41,12 +41,12 @@ func confirmRisk(risk error, mayAsk bool) error {
 }
 
 // confirmEnrolment checks the stored enrolment's roles and addresses for the risk of a lockout, and calls confirmRisk.
-func confirmEnrolment(ctx context.Context, spool *storage.Spool, mayAsk bool) error {
-	chain, host, err := spool.Policy()
+func confirmEnrolment(ctx context.Context, agentDir *storage.AgentDir, mayAsk bool) error {
+	chain, host, err := agentDir.Policy()
 	if err != nil {
 		return err
 	}
-	held, err := spool.LoadEnrolment()
+	held, err := agentDir.LoadEnrolment()
 	if err != nil {
 		return err
 	}

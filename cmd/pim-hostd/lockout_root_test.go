@@ -90,7 +90,7 @@ func TestReplaceChecksAndAsksBeforeItChangesTheHost(t *testing.T) {
 			_, err := joinHere(t.Context(), line, statement.Ed25519, false, true, false)
 			return err
 		}), says)
-		held, _ := h.spool().LoadEnrolment()
+		held, _ := h.agentDir().LoadEnrolment()
 		if config, _ := readConfig(configFile); held.Host.Name != name || config.Broker != address {
 			t.Fatalf("after %q, the host is %s and its broker is %q", says, held.Host.Name, config.Broker)
 		}

@@ -77,7 +77,7 @@ func (s *samples) addLimits(name string, used map[string]float64) {
 	for limit, share := range used {
 		s.add(name, program.LimitHelp, share, "limit", limit)
 	}
-	if share, known := program.DiskUsed(spoolDir); known {
+	if share, known := program.DiskUsed(agentDirPath); known {
 		s.add(name, program.LimitHelp, share, "limit", "disk")
 	}
 }

@@ -32,7 +32,7 @@ const (
 	poolBootFile = runDir + "/pool-enrolled"
 	// poolEnforcedFile exists once enrol --pool has turned enforcement on, or join has run. enrol --pool then leaves
 	// the mode alone, so that it does not undo an admin's observe or release.
-	poolEnforcedFile = spoolDir + "/pool-enforced"
+	poolEnforcedFile = agentDirPath + "/pool-enforced"
 )
 
 // poolYAML has the keys of the section pool of host.yaml.
@@ -125,7 +125,7 @@ func poolMachine() (*pool.Machine, error) {
 	m := &pool.Machine{Settings: *config.Pool, RunDir: runDir, Uplink: config.uplink(), Broker: config.Broker, Addresses: doctor.OwnAddresses,
 		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),
 		Clock: clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}}
-	if m.Spool, err = openSpool(m.Log); err != nil {
+	if m.AgentDir, err = openAgentDir(m.Log); err != nil {
 		return nil, err
 	}
 	if m.Hostname, err = os.Hostname(); err != nil {

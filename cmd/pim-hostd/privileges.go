@@ -46,7 +46,7 @@ func scanInUnit(ctx context.Context) (privileges.Scan, error) {
 }
 
 // ownWritesFile lists the changes that enforce made, so that they are not reported as left behind by a grant.
-const ownWritesFile = spoolDir + "/own-writes.json"
+const ownWritesFile = agentDirPath + "/own-writes.json"
 
 // printScan is `pim-hostd surface`. It prints the snapshot that the agent compares. It waits for any running enforce
 // before the scan, and again afterwards, so that ownWritesFile includes whatever enforce wrote during the scan.
@@ -62,7 +62,7 @@ func printScan(ctx context.Context) error {
 
 	inTime, cancel := context.WithDeadline(ctx, began.Add(scanTime))
 	defer cancel()
-	previous := report.LastSnapshot(spoolDir)
+	previous := report.LastSnapshot(agentDirPath)
 	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous) // the error is already in found.Failed
 	found.Began = began
 	found.ServiceLines = thisMachine().ServiceLines()
@@ -181,12 +181,12 @@ func scan(ctx context.Context) (privileges.Scan, error) {
 
 // enrolmentHere returns the stored policy and this host's enrolment, or zero values if the machine was never enrolled.
 func enrolmentHere() (policy.Chain, broker.Host, error) {
-	if _, err := os.Lstat(filepath.Join(spoolDir, "enrolment.json")); errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Lstat(filepath.Join(agentDirPath, "enrolment.json")); errors.Is(err, os.ErrNotExist) {
 		return policy.Chain{}, broker.Host{}, nil
 	}
-	spool, err := openSpool(program.NewLog())
+	agentDir, err := openAgentDir(program.NewLog())
 	if err != nil {
 		return policy.Chain{}, broker.Host{}, err
 	}
-	return spool.Policy()
+	return agentDir.Policy()
 }

@@ -27,12 +27,12 @@ func resolveFork(ctx context.Context, args []string) error {
 	if err != nil {
 		return program.Usagef("%v; a steward finds it with: pim-ssh policy log", err)
 	}
-	spool, err := openSpool(program.NewLog())
+	agentDir, err := openAgentDir(program.NewLog())
 	if err != nil {
 		return err
 	}
 
-	revision, err := spool.KeepBranch(hash)
+	revision, err := agentDir.KeepBranch(hash)
 	if err != nil {
 		return err
 	}

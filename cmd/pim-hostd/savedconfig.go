@@ -20,7 +20,7 @@ import (
 )
 
 // lastConfig is the last valid copy of host.yaml. enforce and the agent's checks update it.
-const lastConfig = spoolDir + "/host.yaml"
+const lastConfig = agentDirPath + "/host.yaml"
 
 // currentConfig reads host.yaml at path. If that fails, it returns the saved copy at last together with the error,
 // because a mistake must neither stop the agent nor remove an exemption.

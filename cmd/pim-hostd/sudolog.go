@@ -12,18 +12,18 @@ import (
 
 // prepareSudoLog creates sudo's log, so that sudo needs neither a free inode nor SELinux's permission to do so. It moves
 // the lines there that an earlier release left in the state directory.
-func prepareSudoLog(path string, spool *storage.Spool) error {
+func prepareSudoLog(path string, agentDir *storage.AgentDir) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
 	for _, name := range []string{storage.SudoTakenFile, filepath.Base(sudoers.FormerLog)} {
-		text, failed := spool.Read(name)
+		text, failed := agentDir.Read(name)
 		if failed == nil {
 			_, failed = f.Write(text)
 		}
 		if failed == nil {
-			spool.Discard(name)
+			agentDir.Discard(name)
 		} else if !errors.Is(failed, fs.ErrNotExist) {
 			err = errors.Join(err, failed)
 		}

@@ -120,11 +120,11 @@ func (h *testHost) output() string {
 	return h.printed.String()
 }
 
-func (h *testHost) spool() *storage.Spool {
+func (h *testHost) agentDir() *storage.AgentDir {
 	h.t.Helper()
-	spool, err := openSpool(program.NewLog())
+	agentDir, err := openAgentDir(program.NewLog())
 	h.must(err)
-	return spool
+	return agentDir
 }
 
 // token returns a token for a host with the label tier=db.
@@ -139,8 +139,8 @@ func (h *testHost) enrol(token brokertest.TokenFile) error {
 
 // confirm does what the agent does once a broker has accepted the host.
 func (h *testHost) confirm() {
-	h.write(spoolDir+"/"+storage.EnrolledFile, "")
-	h.write(spoolDir+"/"+storage.ContactFile, "")
+	h.write(agentDirPath+"/"+storage.EnrolledFile, "")
+	h.write(agentDirPath+"/"+storage.ContactFile, "")
 }
 
 func (h *testHost) revise(change func(*policy.Document)) {

@@ -50,7 +50,7 @@ import (
 const (
 	configFile       = "/etc/pim-ssh/host.yaml"
 	stateDir         = "/var/lib/pim-ssh"
-	spoolDir         = stateDir + "/host"
+	agentDirPath     = stateDir + "/host"
 	enforcingDir     = stateDir + "/enforcing"
 	runDir           = "/run/pim-ssh"
 	enforceLock      = runDir + "/enforce.lock"
@@ -68,7 +68,7 @@ var runSpace *reserve.Headroom
 
 var uplink = link.Uplink{Socket: runDir + "/uplink.sock"}
 
-var entryFiles = report.EntryFiles{Spool: configfiles.EntriesDir, Spare: runDir + "/entries", Recordings: configfiles.RecordingsDir,
+var breakglassFiles = report.BreakglassFiles{Dir: configfiles.BreakglassDir, Spare: runDir + "/entries", Recordings: configfiles.RecordingsDir,
 	Cgroups: cgroupRoot}
 
 var tools = func() sudoers.Tools {
@@ -77,11 +77,11 @@ var tools = func() sudoers.Tools {
 	return sudo
 }()
 
-func openSpool(log *slog.Logger) (*storage.Spool, error) {
+func openAgentDir(log *slog.Logger) (*storage.AgentDir, error) {
 	if err := os.MkdirAll(stateDir, 0o755); err != nil {
 		return nil, err
 	}
-	return storage.NewSpool(spoolDir, log, time.Now)
+	return storage.NewAgentDir(agentDirPath, log, time.Now)
 }
 
 func clockOf(id int32) func() time.Duration {
@@ -127,7 +127,7 @@ func run(ctx context.Context) error {
 	clocks := clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}
 
 	l, err := ledger.Open(ledger.Config{
-		Spool:        m.spool,
+		AgentDir:     m.agentDir,
 		RunDir:       runDir,
 		EnforcingDir: enforcingDir,
 		MachineID:    m.id,
@@ -146,7 +146,7 @@ func run(ctx context.Context) error {
 	runSpace = reserve.NewHeadroom(runDir) // after ledger.Open, whose lock keeps out a second agent
 	name.Store(string(l.Host().Name))
 
-	if err := prepareSudoLog(tools.Log, m.spool); err != nil {
+	if err := prepareSudoLog(tools.Log, m.agentDir); err != nil {
 		log.Error("cannot prepare sudo's log; commands may be reported as they were typed", "error", err)
 	}
 	recorders, err := agent.Listen(protocol.Socket, -1, 0o666)
@@ -156,7 +156,7 @@ func run(ctx context.Context) error {
 	sealer, err := sealing.New(sealing.Config{
 		Host:     l,
 		Identity: l.Enrolment().Identity,
-		Spool:    m.spool,
+		AgentDir: m.agentDir,
 		Socket:   recorders,
 		BootID:   m.bootID,
 		Clock:    clocks,
@@ -166,20 +166,20 @@ func run(ctx context.Context) error {
 		return err
 	}
 
-	entries := entryFiles
-	entries.Logs = sealer.EntryLogs
+	breakglass := breakglassFiles
+	breakglass.Logs = sealer.BreakglassLogs
 	reporter, err := report.New(report.Config{
 		Host:              l,
 		Identity:          l.Enrolment().Identity,
-		Spool:             m.spool,
+		AgentDir:          m.agentDir,
 		Clock:             clocks,
 		Log:               log,
 		RunDir:            runDir,
 		SudoLog:           tools.Log,
-		Entries:           entries,
+		BreakglassFiles:   breakglass,
 		BootID:            m.bootID,
 		RefusedCustodians: new(refusedLogins).read,
-		EntriesWatch:      new(filewatch.Watch),
+		BreakglassWatch:   new(filewatch.Watch),
 		Scan:              scanInUnit,
 		Lookup:            m.users.Lookup,
 		Accepted:          func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) },
@@ -192,7 +192,7 @@ func run(ctx context.Context) error {
 	hostKeys := hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
 	follower := follow.New(follow.Config{
 		Ledger:    l,
-		Spool:     m.spool,
+		AgentDir:  m.agentDir,
 		Reports:   reporter,
 		Pieces:    sealer,
 		Uplink:    config.uplink(),
@@ -207,7 +207,7 @@ func run(ctx context.Context) error {
 	exempt := newExemptions(configFile, lastConfig, log)
 	a, err := agent.New(ctx, agent.Config{
 		Ledger:     l,
-		Spool:      m.spool,
+		AgentDir:   m.agentDir,
 		Observer:   observers{reporter, sealer},
 		Recorder:   sealer,
 		Connection: follower,
@@ -314,7 +314,7 @@ func (o observers) SessionOpened(s system.Session) {
 
 // machine holds the facts about this host that run reads once, at startup.
 type machine struct {
-	spool    *storage.Spool
+	agentDir *storage.AgentDir
 	id       statement.Hash
 	bootID   string
 	cgroups  []system.Hierarchy
@@ -324,7 +324,7 @@ type machine struct {
 }
 
 func readMachine(log *slog.Logger) (m machine, err error) {
-	if m.spool, err = openSpool(log); err != nil {
+	if m.agentDir, err = openAgentDir(log); err != nil {
 		return m, err
 	}
 	if m.id, err = machineID(); err != nil {

@@ -117,11 +117,11 @@ func (c *company) enrol(h *companyHost, code string) error {
 func (h *companyHost) join(line invite.Line) error {
 	ctx, cancel := context.WithTimeout(h.T.Context(), time.Minute)
 	defer cancel()
-	m := hostjoin.Machine{Spool: h.Spool(), Uplink: h.uplink, ID: h.id(), Random: rand.Reader, Clock: h.clocks(),
+	m := hostjoin.Machine{AgentDir: h.AgentDir(), Uplink: h.uplink, ID: h.id(), Random: rand.Reader, Clock: h.clocks(),
 		Log: h.Log.Logger(), KeyType: statement.Ed25519, HostKeys: h.hostKeys}
 	if h.isClone {
 		m.Replacement = &hostjoin.Replacement{RunDir: h.Dir + "/run", IsEnforcing: true,
-			Confirm: func(*storage.Spool) error { return nil }}
+			Confirm: func(*storage.AgentDir) error { return nil }}
 	}
 	invitation, err := m.Fetch(ctx, line)
 	if err != nil {
@@ -139,7 +139,7 @@ func (h *companyHost) join(line invite.Line) error {
 		Address: h.address, KeyType: m.KeyType}
 	h.c.write(settings.Chain, string(chain))
 	h.c.write(settings.Key, string(key))
-	h.pool = &pool.Machine{Settings: settings, Spool: m.Spool, RunDir: h.Dir + "/run", Uplink: m.Uplink, ID: m.ID,
+	h.pool = &pool.Machine{Settings: settings, AgentDir: m.AgentDir, RunDir: h.Dir + "/run", Uplink: m.Uplink, ID: m.ID,
 		Hostname: h.name, HostKeys: m.HostKeys, Clock: m.Clock, Random: m.Random, Log: m.Log,
 		Addresses: func() []netip.Addr { return nil }, Start: func(context.Context) error { return nil }}
 	return h.pool.Enrol(ctx, true)
@@ -173,22 +173,22 @@ func (h *companyHost) clocks() clock.Clock {
 // start wires an agent as pim-hostd does.
 func (h *companyHost) start() {
 	c := h.c
-	spool := h.Spool()
+	agentDir := h.AgentDir()
 	clocks := h.Clock.Clock()
 	log := h.Log.Logger()
 	runDir := h.Dir + "/run"
-	l, err := ledger.Open(ledger.Config{Spool: spool, RunDir: runDir, EnforcingDir: h.Dir + "/enforcing", MachineID: h.id(),
+	l, err := ledger.Open(ledger.Config{AgentDir: agentDir, RunDir: runDir, EnforcingDir: h.Dir + "/enforcing", MachineID: h.id(),
 		BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader, Log: log, KeyFetcher: h.KeyFetcher()})
 	c.must(err)
-	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: spool, Clock: h.clocks(), Log: log,
+	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: agentDir, Clock: h.clocks(), Log: log,
 		BootID: h.BootID, Lookup: hosttest.LookupUID, Accepted: func() []hostprivileges.Privilege { return nil },
 		Scan: func(context.Context) (privileges.Scan, error) { return privileges.Scan{}, nil }})
 	c.must(err)
-	follower := hostfollow.New(hostfollow.Config{Ledger: l, Spool: spool, Reports: reporter, Uplink: h.uplink,
+	follower := hostfollow.New(hostfollow.Config{Ledger: l, AgentDir: agentDir, Reports: reporter, Uplink: h.uplink,
 		MachineID: h.id(), HostKeys: h.hostKeys, Clock: h.clocks(), Log: log})
 	ownProcs, err := agent.OwnProcs(h.Units.Trees)
 	c.must(err)
-	a, err := agent.New(c.t.Context(), agent.Config{Ledger: l, Spool: spool, Connection: follower,
+	a, err := agent.New(c.t.Context(), agent.Config{Ledger: l, AgentDir: agentDir, Connection: follower,
 		Observer: logoutCounter{reporter, &h.logouts},
 		Units:    h.Units, Names: h.NameService(), Clock: clocks, Log: log, RunDir: runDir, BootID: h.BootID, OwnProcs: ownProcs,
 		Tools:  sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers", Sudoers: h.Dir + "/sudoers"},
@@ -198,7 +198,7 @@ func (h *companyHost) start() {
 		Clock: clocks, Log: log, RunDir: runDir, Version: "0.5.0", Checks: health.Checks{ // there is no /etc to check
 			Fingerprint: func() string { return "" },
 			Rest: func(context.Context) ([]finding.Finding, error) {
-				return doctor.CheckAddresses(doctor.HostState{Chain: l.Snapshot().Chain, Host: l.Host(), Spool: h.Dir + "/host",
+				return doctor.CheckAddresses(doctor.HostState{Chain: l.Snapshot().Chain, Host: l.Host(), AgentDir: h.Dir + "/host",
 					Addresses: l.Enrolment().TokenBody.Addresses}, []netip.Addr{netip.MustParseAddr(h.address)}), nil
 			}}})
 	sockets, err := agent.ListenOwn(h.Dir+"/pam", h.Dir+"/principals", 0)

@@ -132,7 +132,7 @@ func (o *hostileBroker) routes() http.Handler {
 		case r.URL.Path == "/v1/reviews":
 			answer(w, api.Reviews{}, 200)
 		default:
-			answer(w, api.Entries{Entries: o.entries}, 200)
+			answer(w, api.BreakglassSessions{Entries: o.entries}, 200)
 		}
 	}
 	mux.HandleFunc("GET /v1/reviews", reviews)

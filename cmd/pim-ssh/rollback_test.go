@@ -95,7 +95,7 @@ func (c incident) expect(line string, code int, pattern string) {
 func (c *company) awaitNewestCheckpoint(h *companyHost) {
 	events := c.checkCluster().Events
 	c.await("the host does not save the checkpoint", func() error {
-		if seen, _ := h.ledger.SeenRecord(); seen.Size >= events {
+		if seen, _ := h.ledger.SeenAuditLog(); seen.Size >= events {
 			return nil
 		}
 		h.disconnect()

@@ -87,14 +87,14 @@ func (s *script) startFollowing(ts *testscript.TestScript) {
 	log := slog.New(slog.DiscardHandler)
 	clocks := new(hosttest.FakeClock).Clock()
 	id := statement.HashOf([]byte("h3"))
-	spool, err := storage.NewSpool(ts.MkAbs("machine-h3"), log, time.Now)
+	agentDir, err := storage.NewAgentDir(ts.MkAbs("machine-h3"), log, time.Now)
 	ts.Check(err)
 	ts.Check(os.MkdirAll(ts.MkAbs("run"), 0o700))
 	ts.Check(os.MkdirAll(ts.MkAbs("enforcing"), 0o700))
-	h.ledger, err = ledger.Open(ledger.Config{Spool: spool, RunDir: ts.MkAbs("run"), EnforcingDir: ts.MkAbs("enforcing"),
+	h.ledger, err = ledger.Open(ledger.Config{AgentDir: agentDir, RunDir: ts.MkAbs("run"), EnforcingDir: ts.MkAbs("enforcing"),
 		MachineID: id, BootID: "boot", Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader, Log: log})
 	ts.Check(err)
-	reporter, err := report.New(report.Config{Host: h.ledger, Identity: h.ledger.Enrolment().Identity, Spool: spool, Clock: clocks, Log: log})
+	reporter, err := report.New(report.Config{Host: h.ledger, Identity: h.ledger.Enrolment().Identity, AgentDir: agentDir, Clock: clocks, Log: log})
 	ts.Check(err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
@@ -105,7 +105,7 @@ func (s *script) startFollowing(ts *testscript.TestScript) {
 	if uplink.Proxy != "" {
 		address = "" // that of the policy
 	}
-	follower := hostfollow.New(hostfollow.Config{Ledger: h.ledger, Spool: spool, Reports: reporter, Uplink: uplink,
+	follower := hostfollow.New(hostfollow.Config{Ledger: h.ledger, AgentDir: agentDir, Reports: reporter, Uplink: uplink,
 		Broker: address, MachineID: id, HostKeys: hosttest.ReadHostKeys, Clock: clocks, Log: log})
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -23,9 +23,9 @@ func (s *script) hostJoin(ts *testscript.TestScript, neg bool, args []string) {
 	line, err := invite.Read("-", strings.NewReader(ts.ReadFile(args[0])))
 	ts.Check(err)
 	silent := slog.New(slog.DiscardHandler)
-	spool, err := storage.NewSpool(ts.MkAbs("machine-"+args[1]), silent, time.Now)
+	agentDir, err := storage.NewAgentDir(ts.MkAbs("machine-"+args[1]), silent, time.Now)
 	ts.Check(err)
-	m := hostjoin.Machine{Spool: spool, Uplink: uplinktest.Start(s.t), ID: statement.HashOf([]byte(args[1])), Random: rand.Reader,
+	m := hostjoin.Machine{AgentDir: agentDir, Uplink: uplinktest.Start(s.t), ID: statement.HashOf([]byte(args[1])), Random: rand.Reader,
 		Clock: clock.Clock{Wall: time.Now, After: time.After}, Log: silent, KeyType: statement.Ed25519,
 		HostKeys: func(context.Context) ([]statement.Key, error) { return []statement.Key{publicKeyIn(ts, args[2])}, nil }}
 	m.Uplink.Proxy = ts.Getenv("PIM_SSH_PROXY")

@@ -30,7 +30,7 @@ func (s *hostLab) revise(t testing.TB, host string, edit func(*policy.Document),
 	}
 	proof := s.deployment.SignPolicyWith(doc, signers...)
 	s.deployment.AdoptPolicy(proof)
-	s.writeSpool(t, host, proof, "policy", fmt.Sprintf("%08d.json", doc.Revision))
+	s.writeAgentDir(t, host, proof, "policy", fmt.Sprintf("%08d.json", doc.Revision))
 	s.root(t, host, "systemctl restart pim-hostd").Want(t, 0) // the new agent applies it
 }
 

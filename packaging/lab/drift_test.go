@@ -80,7 +80,7 @@ func (s *hostLab) addClosedRole(t testing.TB, host string) {
 	doc.V = doc.MinVersion()
 	proof := s.deployment.SignPolicy(doc, "dave", "frank")
 	s.deployment.AdoptPolicy(proof)
-	s.writeSpool(t, host, proof, "policy", fmt.Sprintf("%08d.json", doc.Revision))
+	s.writeAgentDir(t, host, proof, "policy", fmt.Sprintf("%08d.json", doc.Revision))
 	s.root(t, host, "systemctl reload pim-hostd").Want(t, 0)
 }
 

@@ -157,11 +157,11 @@ func (s *stolenBroker) pieces(t *testing.T) map[statement.RecordingID][]recordin
 
 func (s *stolenBroker) events(t *testing.T) (all []events.Event) {
 	t.Helper()
-	record := tiles.FromFS(os.DirFS(filepath.Join(s.disk, "record")))
+	auditLog := tiles.FromFS(os.DirFS(filepath.Join(s.disk, "record")))
 	key, errKey := statement.KeyOf(s.front.LogKey.PublicKey())
-	text, errText := record(audit.PathCheckpoint)
+	text, errText := auditLog(audit.PathCheckpoint)
 	signed, errOpen := audit.Open(text, s.front.Deployment, map[statement.BrokerName]statement.Key{"b1": key})
-	_, err := tiles.ReadAfter(tiles.Edge{}, record, signed.LogHead, func(_ uint64, leaf []byte) {
+	_, err := tiles.ReadAfter(tiles.Edge{}, auditLog, signed.LogHead, func(_ uint64, leaf []byte) {
 		e, err := events.Decode(leaf)
 		if err != nil {
 			t.Error(err)

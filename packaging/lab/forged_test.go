@@ -129,5 +129,5 @@ func (s *attack) connect(t *testing.T, host string) *attackedHost {
 // put writes a file of the host's spool from outside.
 func (g *attackedHost) put(t testing.TB, content []byte, name ...string) {
 	t.Helper()
-	g.putInSpool(t, g.host, content, name...)
+	g.putInAgentDir(t, g.host, content, name...)
 }

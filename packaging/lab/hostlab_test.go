@@ -246,23 +246,23 @@ func (s *hostLab) root(t testing.TB, machine, line string) labtest.Result {
 func (s *hostLab) addDossier(t testing.TB, machine string, d broker.Dossier) broker.Stem {
 	t.Helper()
 	stem := broker.StemOf(d.Request.Hash())
-	s.writeSpool(t, machine, d, "dossiers", string(stem)+".json")
+	s.writeAgentDir(t, machine, d, "dossiers", string(stem)+".json")
 	s.root(t, machine, "systemctl reload pim-hostd").Want(t, 0)
 	return stem
 }
 
-// writeSpool writes a file of a host's spool from outside the machine.
-func (s *hostLab) writeSpool(t testing.TB, machine string, v any, name ...string) {
+// writeAgentDir writes a file of a host's spool from outside the machine.
+func (s *hostLab) writeAgentDir(t testing.TB, machine string, v any, name ...string) {
 	t.Helper()
 	text, err := json.Marshal(v)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.putInSpool(t, machine, text, name...)
+	s.putInAgentDir(t, machine, text, name...)
 }
 
-// putInSpool renames a file into a host's spool: the agent sets aside what it finds half written.
-func (s *hostLab) putInSpool(t testing.TB, machine string, content []byte, name ...string) {
+// putInAgentDir renames a file into a host's spool: the agent sets aside what it finds half written.
+func (s *hostLab) putInAgentDir(t testing.TB, machine string, content []byte, name ...string) {
 	t.Helper()
 	lib := filepath.Join(s.Tree(t, machine), "var/lib")
 	whole := filepath.Join(lib, "for-spool-"+name[len(name)-1])

@@ -18,7 +18,7 @@ import (
 // newestCheckpoint is the newest checkpoint on a broker's disk.
 func (c *load) newestCheckpoint(t testing.TB, b string) (audit.Source, audit.Signed) {
 	t.Helper()
-	source := tiles.FromFS(os.DirFS(filepath.Join(c.Tree(t, b), recordDir)))
+	source := tiles.FromFS(os.DirFS(filepath.Join(c.Tree(t, b), auditLogDir)))
 	text, err := source(audit.PathCheckpoint)
 	if err != nil {
 		t.Fatal(err)

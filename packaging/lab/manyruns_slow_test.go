@@ -31,7 +31,7 @@ func (s fullLab) endAheadOfRuns(t *testing.T) {
 	grant := s.grant(t, "alice", "db-admin@db1", "1m", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
 	s.Cut(t, "db1")
-	waiting := func() string { return s.Exec(t, "db1", "ls", hostSpool+"/reports").Want(t, 0).Out }
+	waiting := func() string { return s.Exec(t, "db1", "ls", hostAgentDir+"/reports").Want(t, 0).Out }
 	runs := 0
 	labtest.WaitFor(t, "enough waiting reports", time.Minute, func() bool {
 		runs++

@@ -32,7 +32,7 @@ func (p probedHost) loginAfterAnOutage(t *testing.T) {
 	p.awaitReady(t)
 	p.Kill(t, "b1")
 	labtest.WaitFor(t, "the host to have been alone for a while", timeout, func() bool {
-		return p.Exec(t, p.host, "find", hostSpool+"/heard", "-not", "-newermt", "-25 seconds").Out != ""
+		return p.Exec(t, p.host, "find", hostAgentDir+"/heard", "-not", "-newermt", "-25 seconds").Out != ""
 	})
 	p.Start(t, "b1")
 	labtest.WaitFor(t, "the broker", timeout, func() bool { return p.pim(t, "dave", "whoami").Code == 0 })
@@ -51,7 +51,7 @@ func (p probedHost) endBehindSudoRuns(t *testing.T) {
 		"seq 2000 | xargs -P 4 -I N sudo -n -u postgres true "+strings.Repeat("x", 1900)).Wait(t, 10*time.Minute).Want(t, 0)
 	p.Heal(t, p.host)
 	waiting := func() (kB int) { // of about 6 000; the burst is 3 300
-		_, _ = fmt.Sscan(p.Exec(t, p.host, "sh", "-c", "cat "+hostSpool+"/reports/* | wc -c").Out, &kB)
+		_, _ = fmt.Sscan(p.Exec(t, p.host, "sh", "-c", "cat "+hostAgentDir+"/reports/* | wc -c").Out, &kB)
 		return kB / 1000
 	}
 	labtest.WaitFor(t, "the host's burst used up", 3*timeout, func() bool { return waiting() < 2500 })

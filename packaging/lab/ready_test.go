@@ -41,7 +41,7 @@ type breakage struct {
 
 const (
 	agentUnits   = " pim-hostd.socket pim-hostd.service"
-	hostSpool    = "/var/lib/pim-ssh/host"
+	hostAgentDir = "/var/lib/pim-ssh/host"
 	agentPID     = "$(systemctl show -P MainPID pim-hostd)"
 	restartAgent = "\nsystemctl reset-failed" + agentUnits + "; systemctl restart" + agentUnits
 )
@@ -54,10 +54,10 @@ var breakagesOfTheAgent = []breakage{
 	{sentence: "the agent hangs", plant: "freeze", cause: "silent", deaf: true},
 	{sentence: "the broker cannot be reached", cut: true, cause: "silent", deaf: true},
 	{sentence: "the spool is read-only", warning: "disk_unwritable",
-		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro " + hostSpool + " " + hostSpool, back: restartAgent},
+		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro " + hostAgentDir + " " + hostAgentDir, back: restartAgent},
 	{sentence: "its note of the last restore is torn", cause: "granting_stopped",
-		plant: "echo torn >" + hostSpool + "/epoch.json" + restartAgent,
-		back:  "rm " + hostSpool + "/epoch.json" + restartAgent},
+		plant: "echo torn >" + hostAgentDir + "/epoch.json" + restartAgent,
+		back:  "rm " + hostAgentDir + "/epoch.json" + restartAgent},
 	{sentence: "the agent cannot write where windows are noted", cause: "grant_not_opened", late: true,
 		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro /run/pim-ssh/open /run/pim-ssh/open",
 		back:  restartAgent},
@@ -199,7 +199,7 @@ func (p probedHost) wantAgreement(t *testing.T, line readyLine, grant string, de
 		labtest.WaitFor(t, "the grant on "+p.host, timeout, func() bool {
 			// A dossier that the disk refuses has a copy in /run.
 			return p.Exec(t, p.host, "sh", "-c", `test -e "$0/dossiers/$1" || test -e /run/pim-ssh/reports-*/file+dossiers+"$1"`,
-				hostSpool, grant[2:]+".json").Code == 0
+				hostAgentDir, grant[2:]+".json").Code == 0
 		})
 	}
 	for _, part := range []string{"logins", "sudo"} {
@@ -320,7 +320,7 @@ func (s fullLab) usedToken(t *testing.T) {
 		s.Put(t, "web1", "/root/token", 0o600, s.Get(t, "desk", "/home/dave/"+token))
 		s.Exec(t, "web1", "sh", "-ec", first+"pim-hostd enrol /root/token"+restartAgent).Want(t, 0)
 	}
-	enrol("systemctl stop"+agentUnits+"; rm -r "+hostSpool+"; ", "db1.token") // a new machine
+	enrol("systemctl stop"+agentUnits+"; rm -r "+hostAgentDir+"; ", "db1.token") // a new machine
 	var said string
 	labtest.WaitFor(t, "the doctor to name the refusal", timeout, func() bool {
 		said = s.Exec(t, "web1", "pim-hostd", "doctor", "--rest").Out

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	recordDir = "/var/lib/pim-ssh/broker/record/"
-	seenHead  = "/var/lib/pim-ssh/host/checkpoint"
+	auditLogDir = "/var/lib/pim-ssh/broker/record/"
+	seenHead    = "/var/lib/pim-ssh/host/checkpoint"
 )
 
 // People do things on a host, and the brokers' record must have them: what ran under a grant, by sudo's own log and in
@@ -95,13 +95,13 @@ func (s fullLab) changedByte(t *testing.T) {
 	var got labtest.Result
 	// The next event replaces the tile with a whole one, and db1 may report at any time.
 	if !labtest.Poll(timeout, func() bool {
-		tile := strings.TrimSpace(s.Exec(t, "b1", "sh", "-c", "cd "+recordDir+
+		tile := strings.TrimSpace(s.Exec(t, "b1", "sh", "-c", "cd "+auditLogDir+
 			" && find tile/entries -type f | sort | head -n 1").Want(t, 0).Out)
 		if plain, isLink := strings.CutSuffix(tile, ".gz"); isLink { // to write into it would alter the events themselves
-			s.Exec(t, "b1", "sh", "-c", "cd "+recordDir+" && zcat "+tile+" >"+plain)
+			s.Exec(t, "b1", "sh", "-c", "cd "+auditLogDir+" && zcat "+tile+" >"+plain)
 			tile = plain
 		}
-		s.Exec(t, "b1", "sh", "-c", "printf '!' | dd of="+recordDir+tile+" bs=1 seek=300 conv=notrunc,nocreat")
+		s.Exec(t, "b1", "sh", "-c", "printf '!' | dd of="+auditLogDir+tile+" bs=1 seek=300 conv=notrunc,nocreat")
 		got = s.pim(t, "frank", "audit", "verify")
 		return got.Code == 1 && strings.Contains(got.Err, "the audit log of b1: "+tile) &&
 			strings.Contains(got.Err, tile+": event 0: it was changed after it was signed")
@@ -120,7 +120,7 @@ func (s fullLab) splitView(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	origin, _, _ := strings.Cut(string(s.Get(t, "b1", recordDir+"checkpoint")), "\n")
+	origin, _, _ := strings.Cut(string(s.Get(t, "b1", auditLogDir+"checkpoint")), "\n")
 	deployment, err := statement.ParseHash(strings.TrimPrefix(origin, "pim-ssh/"))
 	if err != nil {
 		t.Fatal(err)

@@ -55,7 +55,7 @@ type Connection interface {
 // Config holds the agent's dependencies. Every field is required unless its comment says otherwise.
 type Config struct {
 	Ledger     *ledger.Ledger
-	Spool      *storage.Spool
+	AgentDir   *storage.AgentDir
 	Observer   Observer
 	Connection Connection
 	Units      Units

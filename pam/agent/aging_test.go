@@ -139,7 +139,7 @@ func (h *agingHost) setClockTo(t statement.Time) { h.m.Clock.Set(t.Sub(h.clock.N
 
 // removeFloor does what the manual says after all clocks were ahead.
 func (h *agingHost) removeFloor() {
-	h.must(os.Remove(h.config.Spool.Path(storage.NewestTimeFile)))
+	h.must(os.Remove(h.config.AgentDir.Path(storage.NewestTimeFile)))
 	h.restart()
 }
 
@@ -230,7 +230,7 @@ func (c *countedEnds) sendWaiting(ctx context.Context) {
 // A job gets a grant of four minutes every five minutes, and stewards renew the policy every two months. Every dossier
 // and every end goes through the host's stream, tables and files. To keep the run within minutes, only one grant an
 // hour is signed (it lapses, the others are returned), only one a month is opened, the loop runs four times a day, and
-// reports go through the spool on one day a month.
+// reports go through the state directory on one day a month.
 func TestHostStaysFlatForTenYears(t *testing.T) {
 	days := *simulatedDays
 	if !soak.On {

@@ -126,7 +126,7 @@ func newHostWithGrants(t testing.TB, n int) (*serving, broker.Stem) {
 	a, stem, _ := m.startWithGrant(d)
 	for range n - 1 {
 		other := hosttest.DBAdminDossier("erin", "db1")(d)
-		m.WriteFile(a.config.Spool.Path(storage.DossierDir, string(other.Stem())+".json"), string(hosttest.Encode(t, other)), 0o600)
+		m.WriteFile(a.config.AgentDir.Path(storage.DossierDir, string(other.Stem())+".json"), string(hosttest.Encode(t, other)), 0o600)
 	}
 	if err := a.ledger.Reload(); err != nil {
 		t.Fatal(err)

@@ -33,14 +33,14 @@ func (a *Agent) applyPolicies(ctx context.Context) {
 func (a *Agent) applyPolicy(ctx context.Context) error {
 	chain := a.ledger.Chain()
 	now := appliedPolicy{ref: chain.Ref(), logins: loginsOn(chain.Current(), a.ledger.Host())}
-	if a.config.Spool.HasRef(storage.AppliedPolicyFile, now.ref) {
+	if a.config.AgentDir.HasRef(storage.AppliedPolicyFile, now.ref) {
 		a.setApplied(now)
 		return nil
 	}
 
 	a.config.StateChanged.Set()
 	err := errPolicyUnsaved
-	if a.config.Spool.IsPolicySaved() {
+	if a.config.AgentDir.IsPolicySaved() {
 		err = a.RepairEtc(ctx)
 	}
 	if err != nil {
@@ -52,7 +52,7 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 
 	a.setApplied(now)
 	a.observer.PrivilegesChanged()
-	return a.config.Spool.PutJSON(now.ref, storage.AppliedPolicyFile)
+	return a.config.AgentDir.PutJSON(now.ref, storage.AppliedPolicyFile)
 }
 
 // RepairEtc calls ApplyPolicy, one call at a time.

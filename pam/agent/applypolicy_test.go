@@ -58,7 +58,7 @@ func TestSavedPolicyIsAppliedUntilThatSucceeds(t *testing.T) {
 			t.Errorf("%s: %d calls and %d retries", c.when, calls, retries)
 		}
 	}
-	dir := filepath.Dir(h.config.Spool.Path(storage.HistoryFiles[0]))
+	dir := filepath.Dir(h.config.AgentDir.Path(storage.HistoryFiles[0]))
 	h.must(errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)))
 	h.must(h.takePolicy(changeDBAdmin(h.d, withGroup).Proofs()[1]))
 	if err := h.applyPolicy(t.Context()); !errors.Is(err, errPolicyUnsaved) {

@@ -77,8 +77,8 @@ func (s *serving) settle() {
 	}
 }
 
-// reloadSpool makes the agent read its spool, and waits until the loop has handled it.
-func (s *serving) reloadSpool() {
+// reloadAgentDir makes the agent read its spool, and waits until the loop has handled it.
+func (s *serving) reloadAgentDir() {
 	s.m.T.Helper()
 	const loaded = `msg="loaded the state directory"`
 	n := strings.Count(s.m.Log.String(), loaded)

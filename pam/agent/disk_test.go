@@ -134,8 +134,8 @@ func (m *diskMachine) hasFinding(id finding.ID) bool {
 
 func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
 	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
-		spool := m.agent.config.Spool
-		reserve := m.agent.config.Spool.ReservedBytes()
+		agentDir := m.agent.config.AgentDir
+		reserve := m.agent.config.AgentDir.ReservedBytes()
 		failure.begin(m)
 		late := hosttest.DBAdminDossier("alice", "db1")(m.Deployment)
 		m.must(m.agent.takeDossier(late))
@@ -163,8 +163,8 @@ func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
 		m.resume()
 		m.disk.Repair()
 		hosttest.WaitFor(t, "everything saved", func() bool {
-			spool.Retry()
-			return !spool.HasUnsaved() && !m.hasFinding(failure.id) && spool.ReservedBytes() == reserve
+			agentDir.Retry()
+			return !agentDir.HasUnsaved() && !m.hasFinding(failure.id) && agentDir.ReservedBytes() == reserve
 		})
 		m.agent.reporter.Close()
 		m.reboot()
@@ -180,7 +180,7 @@ func TestRestartingTheAgentUndoesNothingThatTheDiskMissed(t *testing.T) {
 		m.revoke()
 		next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"bob"} })
 		m.must(m.agent.takePolicy(next.Proofs()[1]))
-		if m.agent.config.Spool.IsPolicySaved() && failure.id != finding.DiskFull {
+		if m.agent.config.AgentDir.IsPolicySaved() && failure.id != finding.DiskFull {
 			t.Error("enforce would apply the old policy as the new one")
 		}
 		m.resume() // no agent can start without reading its identity
@@ -204,7 +204,7 @@ func TestAHostThatMayHaveLostARevocationWaitsForABroker(t *testing.T) {
 	m.reboot()
 	m.wantStarts(m.revoked, false)
 	m.disk.Repair()
-	m.agent.config.Spool.Retry()
+	m.agent.config.AgentDir.Retry()
 	m.agent.reporter.Close() // a clean stop makes the disk no newer
 	m.reboot()
 	m.must(m.agent.takeBeat(m.agent.clock.Now())) // nor does a beat without a list
@@ -302,7 +302,7 @@ func TestSudoAndRevocationsWorkOverANewConnectionWhileTheDiskHangs(t *testing.T)
 	m.brokerAddress = b.Address()
 	m.records = true
 	m.restart()
-	checkpoint := m.agent.config.Spool.Path("pieces", "checkpoint")
+	checkpoint := m.agent.config.AgentDir.Path("pieces", "checkpoint")
 	m.must(os.MkdirAll(checkpoint, 0o700))
 	defer mounttest.Hang(t, checkpoint)()
 	go m.agent.sealer.Run(t.Context(), m.agent, m.agent.reporter)

@@ -400,22 +400,22 @@ func TestExtensionSurvivesARestart(t *testing.T) {
 			x.m.Clock.Set(0, 501*time.Second)
 		}, false},
 		"its tombstone came after the old end": {700, func(x *grantHost, second broker.Dossier) {
-			x.must(x.m.Spool().PutTombstone(second.Request.Hash(),
+			x.must(x.m.AgentDir().PutTombstone(second.Request.Hash(),
 				storage.Tombstone{How: "revoke", At: brokertest.Now()}))
 		}, false},
 		"its tombstone came before the old end": {0, func(x *grantHost, second broker.Dossier) {
-			x.must(x.m.Spool().PutTombstone(second.Request.Hash(),
+			x.must(x.m.AgentDir().PutTombstone(second.Request.Hash(),
 				storage.Tombstone{How: "revoke", At: brokertest.Now()}))
 		}, true},
 		"its dossier was lost after the old end": {700, func(x *grantHost, second broker.Dossier) {
-			x.m.Spool().DropDossier(second.Stem())
+			x.m.AgentDir().DropDossier(second.Stem())
 		}, false},
 		"its record was torn after the old end": {700, func(x *grantHost, second broker.Dossier) {
 			x.must(os.WriteFile(filepath.Join(x.m.Dir, "run", openDir, string(second.Stem())+".json"),
 				[]byte(`{"grant"`), 0o600))
 		}, false},
 		"the old dossier was lost after its end": {700, func(x *grantHost, _ broker.Dossier) {
-			x.m.Spool().DropDossier(x.first.Stem())
+			x.m.AgentDir().DropDossier(x.first.Stem())
 		}, false},
 	} {
 		t.Run(sentence, func(t *testing.T) {

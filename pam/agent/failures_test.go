@@ -109,7 +109,7 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 		},
 		"it was killed between the tombstone of the other and its end": func(t *testing.T, m *machine,
 			other broker.Dossier) {
-			if err := m.Spool().PutTombstone(other.Request.Hash(),
+			if err := m.AgentDir().PutTombstone(other.Request.Hash(),
 				storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
@@ -207,7 +207,7 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 	}
 }
 
-// A full disk keeps ends, also for an agent that starts after a kill. Somebody who may write where the spool lies fills
+// A full disk keeps ends, also for an agent that starts after a kill. Somebody who may write where the state directory lies fills
 // the disk, is revoked, and waits for the agent to start again with no broker in reach.
 func TestEndIsStoredOnAFullDisk(t *testing.T) {
 	deployment := brokertest.New(t, nil)

@@ -161,10 +161,10 @@ func TestForkedBrokersBeatIsNoContact(t *testing.T) {
 	m := newMachine(t, deployment)
 	m.Enforce()
 	b := hosttest.NewScriptedBroker(t, deployment, deployment.BrokerKey)
-	b.Record = hosttest.NewRecord(t, 700, 12)
+	b.AuditLog = hosttest.NewAuditLog(t, 700, 12)
 	s := m.serveWithBroker(b)
 	d := hosttest.StrictDossier(deployment)
-	honest := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+	honest := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 	beat := func(text string) {
 		b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall()), Checkpoint: text})
 	}
@@ -173,7 +173,7 @@ func TestForkedBrokersBeatIsNoContact(t *testing.T) {
 	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	hosttest.WaitFor(t, "a start", func() bool { return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow })
 	m.Clock.Pass(16 * time.Second)
-	beat(b.Record.Signed(t, deployment, deployment.LogKey))
+	beat(b.AuditLog.Signed(t, deployment, deployment.LogKey))
 	hosttest.WaitFor(t, "the fork told", func() bool {
 		return strings.Contains(m.Log.String(), "A BROKER'S AUDIT LOG CONTRADICTS")
 	})
@@ -199,12 +199,12 @@ func TestRestoreEndsEverySession(t *testing.T) {
 	m := newMachine(t, deployment)
 	m.Enforce()
 	b := hosttest.NewScriptedBroker(t, deployment, deployment.BrokerKey)
-	b.Record = hosttest.NewRecord(t, 230, hosttest.Unchanged)
+	b.AuditLog = hosttest.NewAuditLog(t, 230, hosttest.Unchanged)
 	s := m.serveWithBroker(b)
 	d := hosttest.StrictDossier(deployment)
 	beat := func(index uint64) {
 		b.SendFrame(watch.Frame{Index: hosttest.Index(index), Beat: statement.TimeOf(m.Clock.Wall()),
-			Checkpoint: b.Record.Signed(t, deployment, deployment.LogKey)})
+			Checkpoint: b.AuditLog.Signed(t, deployment, deployment.LogKey)})
 	}
 	b.SendFrame(watch.Frame{Dossier: &d})
 	beat(229)

@@ -37,7 +37,7 @@ func TestGrantOpensAtFromAndEndsAtUntil(t *testing.T) {
 	m.Clock.Pass(600 * time.Second)
 	a.reconcile(t.Context())
 	m.WantPresent(stem, false)
-	if _, err := os.Stat(a.config.Spool.Path(storage.TombstoneDir)); err != nil {
+	if _, err := os.Stat(a.config.AgentDir.Path(storage.TombstoneDir)); err != nil {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(-600 * time.Second) // both clocks back, and everything forgotten but the disk: it stays over

@@ -129,7 +129,7 @@ func TestAStaleHostGivesNoGroups(t *testing.T) {
 	}, "www")
 	m := newMachine(t, d)
 	m.Enforce()
-	if err := m.Spool().PutTime(storage.ContactFile, brokertest.Now()); err != nil {
+	if err := m.AgentDir().PutTime(storage.ContactFile, brokertest.Now()); err != nil {
 		t.Fatal(err)
 	}
 	m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))

@@ -53,7 +53,7 @@ func TestALoggedRunKeepsTheEndedGrantOfAnSSOUser(t *testing.T) {
 	m.Clock.Stop()
 	m.Clock.Pass(10 * time.Second)
 	ran := statement.TimeOf(m.Clock.Wall())
-	if err := m.Spool().PutTombstone(d.Request.Hash(), storage.Tombstone{How: "return", At: ran + 1}); err != nil {
+	if err := m.AgentDir().PutTombstone(d.Request.Hash(), storage.Tombstone{How: "return", At: ran + 1}); err != nil {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(10 * time.Second)

@@ -68,7 +68,7 @@ func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 				})
 				chain := changeDBAdmin(deployment, c.edit)
 				if dead {
-					x.restart(func() { x.must(m.Spool().PutPolicy(chain)) })
+					x.restart(func() { x.must(m.AgentDir().PutPolicy(chain)) })
 				} else {
 					x.must(x.takePolicy(chain.Proofs()[1]))
 				}

@@ -27,8 +27,8 @@ type steppedAgent struct {
 }
 
 func newSteppedAgent(p lyingbrokers.Parts) (lyingbrokers.Agent, error) {
-	a, err := New(context.Background(), Config{Ledger: p.Ledger, Spool: p.Spool, Observer: p.Reporter, Units: p.Units,
-		Connection: follow.New(follow.Config{Ledger: p.Ledger, Spool: p.Spool, Reports: p.Reporter, Clock: p.Clock,
+	a, err := New(context.Background(), Config{Ledger: p.Ledger, AgentDir: p.AgentDir, Observer: p.Reporter, Units: p.Units,
+		Connection: follow.New(follow.Config{Ledger: p.Ledger, AgentDir: p.AgentDir, Reports: p.Reporter, Clock: p.Clock,
 			Log: p.Log}),
 		Tools: sudoers.Tools{Visudo: "no-visudo"}, // a probe that gets no answer changes nothing
 		Names: groups.NameService{Getent: p.Getent}, Clock: p.Clock, Log: p.Log, RunDir: p.RunDir,

@@ -69,9 +69,9 @@ type testAgent struct {
 // newAgent recovers and returns an agent whose loop does not run: tests call reconcile.
 func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, error) {
 	m.T.Helper()
-	files := m.Spool()
+	files := m.AgentDir()
 	runDir := cmp.Or(m.runDir, filepath.Join(m.Dir, "run"))
-	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
+	l, err := ledger.Open(ledger.Config{AgentDir: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
 		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: m.limits, Clock: clocks, Random: rand.Reader, Log: log,
 		KeyFetcher: m.KeyFetcher()})
 	if err != nil {
@@ -79,7 +79,7 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 	}
 	m.T.Cleanup(func() { _ = l.Close() })
 	a := &testAgent{}
-	if a.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: clocks, Log: log,
+	if a.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, Clock: clocks, Log: log,
 		RunDir: m.reportsRunDir}); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
@@ -87,19 +87,19 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 	var recorder Recorder
 	var pieces follow.Pieces
 	if m.records {
-		if a.sealer, err = sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files,
+		if a.sealer, err = sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files,
 			Socket: new(net.UnixListener), Clock: clocks, Log: log}); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 		recorder = a.sealer
 		pieces = a.sealer
 	}
-	a.follower = follow.New(follow.Config{Ledger: l, Spool: files, Reports: a.reporter, Uplink: uplinktest.Start(m.T),
+	a.follower = follow.New(follow.Config{Ledger: l, AgentDir: files, Reports: a.reporter, Uplink: uplinktest.Start(m.T),
 		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys,
 		Pieces: pieces, Clock: clocks, Log: log})
 	a.Agent, err = New(m.T.Context(), Config{
 		Recorder: recorder,
-		Ledger:   l, Spool: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
+		Ledger:   l, AgentDir: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
 		Tools: sudoers.Tools{Visudo: cmp.Or(m.visudo, "/usr/sbin/visudo"), Cvtsudoers: "/usr/bin/cvtsudoers"},
 		Clock: clocks, Log: log, RunDir: runDir, RunSpace: m.runSpace, BootID: m.BootID, OwnProcs: m.ownProcs(), Helper: hosttest.HelperUID,
 		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return []statement.Account{"backup"} },

@@ -47,10 +47,10 @@ func (a *Agent) checkNameIsUnused(g broker.Grant) error {
 		hasName := other.Account.Folded() == g.Account.Folded() && other.SignIn.ProvidersWord() && !other.SignIn.SameSubject(g.SignIn)
 		switch {
 		case held.Refused != nil: // the ledger no longer knows its account
-			if a.hasWindowFile(stem) {
+			if a.mayBeSetUp(stem) {
 				return fmt.Errorf("grant %s must first be removed from this host: try again in a moment", held.ID)
 			}
-		case hasName && (!held.IsOver(a.clock.Now()) || a.hasWindowFile(stem)):
+		case hasName && (!held.IsOver(a.clock.Now()) || a.mayBeSetUp(stem)):
 			return fmt.Errorf("grant %s of a different user also has the account name %s: wait until it ends, or have "+
 				"it revoked", other.ID, other.Account)
 		}
@@ -58,9 +58,9 @@ func (a *Agent) checkNameIsUnused(g broker.Grant) error {
 	return nil
 }
 
-// hasWindowFile reports whether any part of a grant may be set up on this host. The window file is written first and
+// mayBeSetUp reports whether any part of a grant may be set up on this host. The window file is written first and
 // removed last.
-func (a *Agent) hasWindowFile(stem broker.Stem) bool {
+func (a *Agent) mayBeSetUp(stem broker.Stem) bool {
 	_, err := os.Lstat(a.windowFilePath(stem))
 	return !errors.Is(err, fs.ErrNotExist)
 }

@@ -366,7 +366,7 @@ func TestGrantThatEndedOrLostItsProofDoesNotContinue(t *testing.T) {
 	removed := h.grant("alice", "db-admin", 600)
 	expired := h.grant("erin", "db-admin", 600)
 	h.extend(removed, 600)
-	h.config.Spool.DropDossier(removed.Stem())
+	h.config.AgentDir.DropDossier(removed.Stem())
 	h.must(errors.Join(h.ledger.Reload(), h.ledger.EndLapsed(expired.Stem())))
 	h.step()
 	h.m.WantPresent(removed.Stem(), false)

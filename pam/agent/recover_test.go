@@ -38,13 +38,13 @@ func TestRecovery(t *testing.T) {
 			m.Clock.Set(601*time.Second, time.Second)
 		}, false},
 		"its tombstone came": {func(t *testing.T, m *machine, d broker.Dossier) {
-			if err := m.Spool().PutTombstone(d.Request.Hash(),
+			if err := m.AgentDir().PutTombstone(d.Request.Hash(),
 				storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
 		}, false},
 		"its dossier was lost": {func(t *testing.T, m *machine, d broker.Dossier) {
-			m.Spool().DropDossier(d.Stem())
+			m.AgentDir().DropDossier(d.Stem())
 		}, false},
 		"its record was torn": {func(t *testing.T, m *machine, d broker.Dossier) {
 			if err := os.WriteFile(filepath.Join(m.Dir, "run", openDir, string(d.Stem())+".json"), []byte(`{"grant"`),
@@ -208,7 +208,7 @@ func TestReloadKeepsEndsAndPolicy(t *testing.T) {
 	s := m.serve()
 	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
 	stem := m.StoreDossier(d)
-	s.reloadSpool()
+	s.reloadAgentDir()
 	m.WantPresent(stem, true)
 	if err := s.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
@@ -219,6 +219,6 @@ func TestReloadKeepsEndsAndPolicy(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(m.Dir, "host", storage.TombstoneDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	s.reloadSpool()
+	s.reloadAgentDir()
 	m.WantPresent(stem, false)
 }

@@ -59,7 +59,7 @@ func TestRandomSequences(t *testing.T) {
 	r := &real{t: t, world: brokertest.New(t, nil), clock: &hosttest.FakeClock{}, log: &hosttest.Journal{}, dir: t.TempDir(),
 		rand: mathrand.New(mathrand.NewPCG(seed, 0)),
 		live: map[broker.Stem]broker.Dossier{}, runs: map[broker.Stem][]*exec.Cmd{}}
-	if _, err := r.spool().Enrol(r.world.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
+	if _, err := r.agentDir().Enrol(r.world.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}
@@ -89,8 +89,8 @@ func TestRandomSequences(t *testing.T) {
 
 func tail(text string) string { return text[max(0, len(text)-4000):] }
 
-func (r *real) spool() *storage.Spool {
-	s, err := storage.NewSpool(filepath.Join(r.dir, "host"), r.log.Logger(), r.clock.Wall)
+func (r *real) agentDir() *storage.AgentDir {
+	s, err := storage.NewAgentDir(filepath.Join(r.dir, "host"), r.log.Logger(), r.clock.Wall)
 	if err != nil {
 		r.t.Fatal(err)
 	}

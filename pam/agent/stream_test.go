@@ -166,5 +166,5 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 	b.Refuse(statement.KindEnrolment, 0)
 	b.SendBeat(m.Machine, 1)
 	hosttest.WaitFor(t, "the refusal gone", func() bool { _, has := refusal(); return !has })
-	hosttest.WaitFor(t, "a second token to be refused again", func() bool { return !s.config.Spool.MayEnrolAgain() })
+	hosttest.WaitFor(t, "a second token to be refused again", func() bool { return !s.config.AgentDir.MayEnrolAgain() })
 }

@@ -43,7 +43,7 @@ func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
 		t.Errorf("under the stale role: %+v", got)
 	}
 	live := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
-	s.reloadSpool()
+	s.reloadAgentDir()
 	m.WaitPresent(live, true)
 	hosttest.WaitFor(t, "the stale role's rule gone", func() bool {
 		unit, sudoers, _ := m.Present(strict)
@@ -73,7 +73,7 @@ func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 	}
 	m.WaitPresent(stem, false)
 	lesser := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
-	s.reloadSpool()
+	s.reloadAgentDir()
 	m.WaitPresent(lesser, true)
 	s.settle()
 	if got := waiting.Ask(s.pam, sudoAccount("alice")); got.Allow || !strings.Contains(got.Text, "run the command again, without exec") {

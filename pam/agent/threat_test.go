@@ -136,7 +136,7 @@ func TestThreatEndTakenBeforeACrashIsReported(t *testing.T) {
 }
 
 // Attack: a hostile broker names ends of requests that this host never saw, and takes no reports. This removes no other
-// report, and the spool does not grow.
+// report, and the state directory does not grow.
 func TestThreatInventedEndsFillNoSpool(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)

@@ -39,7 +39,7 @@ func checkOwnAddresses(_ context.Context, p HostState) []Finding {
 }
 
 // CheckAddresses finds listed addresses that were once among this machine's own, and no longer are. An address that it
-// never had may reach it through NAT. It remembers those that it has had in a file in p.Spool.
+// never had may reach it through NAT. It remembers those that it has had in a file in p.AgentDir.
 func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 	if p.Unread != nil {
 		return nil
@@ -48,7 +48,7 @@ func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 		return nil
 	}
 
-	path := filepath.Join(p.Spool, "own-addresses")
+	path := filepath.Join(p.AgentDir, "own-addresses")
 	seen, _ := os.ReadFile(path) // the file is missing before the first check
 	var stale []string
 	command := "pim-ssh host address " + string(p.Host.Name)

@@ -31,7 +31,7 @@ func TestAnAddressIsStaleIfTheMachineHadItAndLostIt(t *testing.T) {
 					doc.HostAddresses = map[statement.HostName][]string{"db1": {c.signed}}
 				}
 			})
-			p := HostState{Chain: d.Chain, Host: broker.Host{Name: "db1"}, Spool: t.TempDir(),
+			p := HostState{Chain: d.Chain, Host: broker.Host{Name: "db1"}, AgentDir: t.TempDir(),
 				Addresses: strings.Fields(c.enrolled), Accept: []string{c.accept}}
 			suggested := func(addresses string) (next string) {
 				var own []netip.Addr

@@ -37,7 +37,7 @@ func watched(platform configfiles.Platform) []string {
 		platform.UnitDirs.Local, "/etc/pim-ssh/*", configfiles.EnforcingDir, configfiles.EnforcingDir + "/*", "/var/lib/pim-ssh",
 	}, slices.DeleteFunc(writableByRootOnly(platform), func(pattern string) bool {
 		// the agent itself writes there
-		return strings.HasPrefix(pattern, "/run/pim-ssh/") || strings.HasPrefix(pattern, spoolDir)
+		return strings.HasPrefix(pattern, "/run/pim-ssh/") || strings.HasPrefix(pattern, agentDirPath)
 	})...)
 }
 

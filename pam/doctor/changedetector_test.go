@@ -62,7 +62,7 @@ func TestFingerprintFollowsWhatTheChecksRead(t *testing.T) {
 	ostest.Run(t, ostest.Cases{"one file at a time": func(o *ostest.OS) {
 		const rules = configfiles.GrantRulesDir + "/"
 		const dropIn = "/etc/systemd/system/ssh.service.d/a.conf"
-		for _, path := range []string{rules + "g-0", dropIn, configfiles.SudoersDropIn, spoolDir + "/state"} {
+		for _, path := range []string{rules + "g-0", dropIn, configfiles.SudoersDropIn, agentDirPath + "/state"} {
 			o.Write(path, "")
 		}
 		detector := ChangeDetector{Platform: o.Platform}
@@ -71,7 +71,7 @@ func TestFingerprintFollowsWhatTheChecksRead(t *testing.T) {
 			matters bool
 		}{
 			{configfiles.SudoersDropIn, true}, {dropIn, true}, {"/run/nologin", true}, {rules + "planted", true},
-			{rules + "g-1", false}, {rules + "being.written", false}, {spoolDir + "/state", false},
+			{rules + "g-1", false}, {rules + "being.written", false}, {agentDirPath + "/state", false},
 		} {
 			before := detector.Fingerprint()
 			o.Append(c.path, "# changed\n")

@@ -46,9 +46,9 @@ type HostState struct {
 	Addresses []string // the addresses in this host's token
 	Pool      Pool
 
-	Entries report.EntryFiles // the files of break-glass sessions, including drills
+	BreakglassFiles report.BreakglassFiles // the files of break-glass sessions, including drills
 
-	Spool     string // directories of the agent
+	AgentDir  string // directories of the agent
 	RunDir    string
 	PAMSocket string
 	Tools     sudoers.Tools
@@ -72,7 +72,7 @@ type Report struct {
 }
 
 func (p HostState) notEnrolled() Finding {
-	return finding.New(finding.NotEnrolled, p.Spool, oneLine(p.Unread.Error()),
+	return finding.New(finding.NotEnrolled, p.AgentDir, oneLine(p.Unread.Error()),
 		"on an operator's machine: pim-ssh host add NAME; then on this host: the pim-hostd join command that it prints")
 }
 
@@ -129,7 +129,7 @@ func (p HostState) report() Report {
 		r.Policy = p.Chain.Ref().Revision
 		r.PolicyExpires = p.Chain.Current().Expires
 		if p.Chain.Current().Breakglass != nil {
-			r.Drilled = p.Entries.LastDrill().At
+			r.Drilled = p.BreakglassFiles.LastDrill().At
 		}
 	}
 	return r

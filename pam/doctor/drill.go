@@ -15,7 +15,7 @@ func checkDrills(_ context.Context, p HostState) []Finding {
 		return nil
 	}
 	next := "with the custodians: pim-ssh breakglass drill " + string(p.Host.Name)
-	last := p.Entries.LastDrill()
+	last := p.BreakglassFiles.LastDrill()
 	if len(last.Failed) > 0 {
 		what := fmt.Sprintf("the break-glass drill at %s failed: %s", last.At, oneLine(strings.Join(last.Failed, "; ")))
 		return []Finding{finding.New(finding.BreakglassDrillFailed, "drill", what, "fix that; then, "+next)}

@@ -17,7 +17,7 @@ func withIncludes(o *ostest.OS) HostState {
 	o.Append(configfiles.SSHDConfig, "Include /home/sshd/*.conf\nTrustedUserCAKeys /opt/ca\n")
 	o.Append(configfiles.SudoersFile, "@includedir /opt/sudoers.d\n")
 	o.Link("/etc/linked", "/opt/linked")
-	for _, path := range []string{"/opt/ca", "/opt/linked", "/opt/shadow", spoolDir + "/heard"} {
+	for _, path := range []string{"/opt/ca", "/opt/linked", "/opt/shadow", agentDirPath + "/heard"} {
 		o.Write(path, "#\n")
 	}
 	o.Write("/opt/sudoers.d/defaults", "Defaults !requiretty\n")
@@ -40,7 +40,7 @@ func TestHashInputs(t *testing.T) {
 				return sum
 			}
 			last := hash()
-			o.Append(spoolDir+"/heard", "later\n")
+			o.Append(agentDirPath+"/heard", "later\n")
 			if hash() != last {
 				o.Fatal("the hash changes on an idle host")
 			}
@@ -53,7 +53,7 @@ func TestHashInputs(t *testing.T) {
 				"a new include of sudoers": func() { o.Write("/opt/sudoers.d/a", "alice ALL=(ALL) ALL\n") },
 				"an option in sudoers":     func() { o.Write("/opt/sudoers.d/defaults", "Defaults !pam_session\n") },
 				"the name service":         func() { o.Append("/opt/shadow", "postgres:*:1:::::1:\n") },
-				"the owner of a file":      func() { o.Must(os.Chown(spoolDir+"/heard", 1000, 0)) },
+				"the owner of a file":      func() { o.Must(os.Chown(agentDirPath+"/heard", 1000, 0)) },
 				"a rule without a grant":   func() { o.Write(configfiles.GrantRulesDir+"/g-1", "") },
 				"lingering":                func() { o.Write("/var/lib/systemd/linger/postgres", "") },
 				"PAM refuses a login":      func() { p.TryStack = func(_, _, _ string) error { return ErrPAMRefuses } },

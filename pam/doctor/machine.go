@@ -123,11 +123,11 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 	return found
 }
 
-// checkDiskSpace checks the space and the number of files that the spool and the window files need.
+// checkDiskSpace checks the space and the number of files that the state directory and the window files need.
 func checkDiskSpace(_ context.Context, p HostState) []Finding {
 	const leastBytes, leastFiles = 64 << 20, 1000
 	var found []Finding
-	for _, dir := range []string{p.Spool, p.RunDir} {
+	for _, dir := range []string{p.AgentDir, p.RunDir} {
 		var fs unix.Statfs_t
 		if err := unix.Statfs(dir, &fs); err != nil {
 			continue // another finding reports a missing directory

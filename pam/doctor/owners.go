@@ -17,15 +17,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// spoolDir has this host's private key.
-const spoolDir = "/var/lib/pim-ssh/host"
+// agentDirPath has this host's private key.
+const agentDirPath = "/var/lib/pim-ssh/host"
 
 // requiredFiles returns the files that pim-ssh needs to work.
 func requiredFiles(platform configfiles.Platform) []string {
 	pam := platform.PAM
 	unitDir := platform.UnitDirs.Packaged
 	files := []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
-		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", spoolDir,
+		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", agentDirPath,
 		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket",
 		platform.LibExecDir + "/pim-keyfetch", unitDir + "/pim-keyfetch@.service", unitDir + "/pim-keyfetch.socket"}
 	if pam.Tool == configfiles.Authselect { // with authselect, enforce creates the PAM profile
@@ -38,12 +38,12 @@ func requiredFiles(platform configfiles.Platform) []string {
 // on.
 func writableByRootOnly(platform configfiles.Platform) []string {
 	files := []string{
-		"/etc/pim-ssh/*", configfiles.EnforcingDir + "/*", spoolDir + "/*", "/run/pim-ssh/*", "/run/pim-ssh/*/*",
+		"/etc/pim-ssh/*", configfiles.EnforcingDir + "/*", agentDirPath + "/*", "/run/pim-ssh/*", "/run/pim-ssh/*/*",
 		configfiles.SudoersFile, "/etc/sudoers.d/*", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf", "/etc/nsswitch.conf",
 		system.PasswdFile, "/etc/group", "/etc/shadow", "/etc/gshadow",
 		configfiles.SSHDConfig, "/etc/ssh/sshd_config.d/*", configfiles.CAFile, configfiles.CustodianKeysFile, platform.EnterProgram(),
 		configfiles.ExemptKeysDir + "/*", configfiles.OwnKeysDir + "/*", accounts.Machine.Bindings,
-		configfiles.EntriesDir, configfiles.RecordingsDir, configfiles.PAMDir + "/*", platform.PAM.ModuleDir + "/*.so", "/etc/security/*",
+		configfiles.BreakglassDir, configfiles.RecordingsDir, configfiles.PAMDir + "/*", platform.PAM.ModuleDir + "/*.so", "/etc/security/*",
 		"/etc/ld.so.preload", "/etc/environment", "/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny",
 		"/etc/systemd/system/*", "/etc/systemd/system/*.d/*", platform.Sudo.Program, platform.SSH.Program,
 		platform.Sudo.Visudo, platform.Sudo.Cvtsudoers, platform.Programs.Su, platform.Programs.Systemctl,
@@ -76,13 +76,13 @@ func verifyOwners(platform configfiles.Platform) []Finding {
 }
 
 func verifySecrets() []Finding {
-	info, err := os.Stat(spoolDir)
+	info, err := os.Stat(agentDirPath)
 	if err != nil || info.Mode().Perm()&0o077 == 0 {
 		return nil
 	}
-	return []Finding{finding.New(finding.ReadableByOthers, spoolDir,
-		fmt.Sprintf("%s has mode %04o, so other users can access it, and it contains this host's private key", spoolDir, info.Mode().Perm()),
-		"chmod 700 "+spoolDir)}
+	return []Finding{finding.New(finding.ReadableByOthers, agentDirPath,
+		fmt.Sprintf("%s has mode %04o, so other users can access it, and it contains this host's private key", agentDirPath, info.Mode().Perm()),
+		"chmod 700 "+agentDirPath)}
 }
 
 // verifyPath checks a file, the target of a link, and all directories above both, each once.

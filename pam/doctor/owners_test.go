@@ -77,11 +77,11 @@ func TestFilesThatOthersCanWriteAreFound(t *testing.T) {
 		o.Must(os.Chown(principals, 0, group), os.Chmod(principals, 0o660))
 		o.WantFindings(verifyPath(principals, map[string]bool{}), "mode")
 	}, "the directory of the host's key": func(o *ostest.OS) {
-		o.Must(os.RemoveAll(spoolDir))
+		o.Must(os.RemoveAll(agentDirPath))
 		o.WantFindings(verifySecrets())
-		o.Must(os.MkdirAll(spoolDir, 0o700))
+		o.Must(os.MkdirAll(agentDirPath, 0o700))
 		o.WantFindings(verifySecrets())
-		o.Must(os.Chmod(spoolDir, 0o750))
+		o.Must(os.Chmod(agentDirPath, 0o750))
 		o.WantFindings(verifySecrets(), "readable_by_others")
 	}, "only missing files are missing": func(o *ostest.OS) {
 		isMissing := func() bool {

@@ -14,9 +14,9 @@ import (
 )
 
 func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
-	p := HostState{Platform: configfiles.Debian(), Spool: t.TempDir(), Now: time.Now}
+	p := HostState{Platform: configfiles.Debian(), AgentDir: t.TempDir(), Now: time.Now}
 	refuses := func() bool {
-		p.Chain, p.Host, p.Unread = storage.ReadPolicy(p.Spool, slog.New(slog.DiscardHandler))
+		p.Chain, p.Host, p.Unread = storage.ReadPolicy(p.AgentDir, slog.New(slog.DiscardHandler))
 		return slices.ContainsFunc(Judge(t.Context(), p, Outcome{}).Findings, func(f Finding) bool {
 			return f.ID == finding.NotEnrolled
 		})
@@ -24,7 +24,7 @@ func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
 	if refuses() {
 		t.Error("a machine is refused because it is not enrolled yet")
 	}
-	if err := os.WriteFile(filepath.Join(p.Spool, storage.EnrolmentFile), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(p.AgentDir, storage.EnrolmentFile), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if !refuses() {

@@ -17,7 +17,7 @@ func (h Host) writeBreakglass(ctx context.Context) error {
 		return h.removeBreakglass(ctx)
 	}
 	err := h.makeAccount(ctx)
-	for _, dir := range []string{configfiles.EntriesDir, configfiles.RecordingsDir} {
+	for _, dir := range []string{configfiles.BreakglassDir, configfiles.RecordingsDir} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o700))
 	}
 	err = errors.Join(err, WriteFile(configfiles.CustodianKeysFile, h.CustodianKeys(), 0o644)) // sshd reads it as the account

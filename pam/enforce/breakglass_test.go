@@ -135,7 +135,7 @@ func TestVerifyBreakglassFindsEachChange(t *testing.T) {
 		"nothing": after(load(loaded(unit, false))),
 		"everything is removed": after(func(o *ostest.OS, _ *ostest.Systemd, _ *Host) {
 			o.Replace("/etc/passwd", custodianPasswd, "")
-			for _, path := range []string{configfiles.CustodianKeysFile, enter, configfiles.EntriesDir, unit} {
+			for _, path := range []string{configfiles.CustodianKeysFile, enter, configfiles.BreakglassDir, unit} {
 				o.Remove(path)
 			}
 			o.Write("/etc/pam.d/sudo", "")

@@ -17,7 +17,7 @@ func (h Host) VerifyBreakglass(ctx context.Context) []finding.Finding {
 	if h.Breakglass == nil {
 		return h.verifyAccount()
 	}
-	return slices.Concat(h.verifyAccount(), h.verifyCustodianKeys(), h.verifyEntryFiles(), h.verifyCustodianStacks(),
+	return slices.Concat(h.verifyAccount(), h.verifyCustodianKeys(), h.verifyBreakglassFiles(), h.verifyCustodianStacks(),
 		h.verifySessionUnit(ctx))
 }
 
@@ -34,8 +34,8 @@ func (h Host) verifyCustodianKeys() []finding.Finding {
 	return nil
 }
 
-// verifyEntryFiles checks the program that break-glass logins need, and the directories for their logs and recordings.
-func (h Host) verifyEntryFiles() []finding.Finding {
+// verifyBreakglassFiles checks the program that break-glass logins need, and the directories for their logs and recordings.
+func (h Host) verifyBreakglassFiles() []finding.Finding {
 	var found []finding.Finding
 	enter := h.Platform.EnterProgram()
 
@@ -44,9 +44,9 @@ func (h Host) verifyEntryFiles() []finding.Finding {
 		found = append(found, finding.New(finding.BreakglassProgram, enter,
 			enter+" is missing or cannot be run, so break-glass login does not work", packages.Reinstall(packages.Host)))
 	}
-	for _, dir := range []string{configfiles.EntriesDir, configfiles.RecordingsDir} {
+	for _, dir := range []string{configfiles.BreakglassDir, configfiles.RecordingsDir} {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			found = append(found, finding.New(finding.BreakglassEntries, dir,
+			found = append(found, finding.New(finding.BreakglassSessions, dir,
 				dir+" is missing, so break-glass and console sessions cannot be logged there", RunEnforce))
 		}
 	}

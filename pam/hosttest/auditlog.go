@@ -13,17 +13,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Record is a broker's audit log, honest or not, as tiles and a checkpoint. Hosts ignore the content of the leaves.
-type Record struct {
+// AuditLog is a broker's audit log, honest or not, as tiles and a checkpoint. Hosts ignore the content of the leaves.
+type AuditLog struct {
 	Files fstest.MapFS
 	Head  statement.LogHead
 }
 
-// Unchanged tells NewRecord not to tamper with any leaf.
+// Unchanged tells NewAuditLog not to tamper with any leaf.
 const Unchanged = 1 << 20
 
-// NewRecord returns an audit log with size leaves, in which the leaf at index changed has been tampered with.
-func NewRecord(t testing.TB, size, changed int) Record {
+// NewAuditLog returns an audit log with size leaves, in which the leaf at index changed has been tampered with.
+func NewAuditLog(t testing.TB, size, changed int) AuditLog {
 	t.Helper()
 	leaves := make([][]byte, size)
 	for i := range leaves {
@@ -33,7 +33,7 @@ func NewRecord(t testing.TB, size, changed int) Record {
 		leaves[changed] = []byte("not what happened")
 	}
 
-	r := Record{Files: fstest.MapFS{}}
+	r := AuditLog{Files: fstest.MapFS{}}
 	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(r.Files), leaves)
 	if err != nil {
 		t.Fatal(err)
@@ -46,10 +46,10 @@ func NewRecord(t testing.TB, size, changed int) Record {
 }
 
 // Source returns a reader for the log's tiles.
-func (r Record) Source() audit.Source { return tiles.FromFS(r.Files) }
+func (r AuditLog) Source() audit.Source { return tiles.FromFS(r.Files) }
 
 // Signed returns the log's checkpoint, signed with key.
-func (r Record) Signed(t testing.TB, d *brokertest.Deployment, key ssh.Signer) string {
+func (r AuditLog) Signed(t testing.TB, d *brokertest.Deployment, key ssh.Signer) string {
 	t.Helper()
 	text, err := audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: r.Head}, key)
 	if err != nil {

@@ -38,7 +38,7 @@ type ScriptedBroker struct {
 	hostKey      []statement.Key        // the client's TLS key in each watch request
 	pieces       []recording.Piece
 	refusePiece  func(recording.Header) broker.Kind
-	Record       Record                            // the audit log whose tiles the broker serves
+	AuditLog     AuditLog                          // the audit log whose tiles the broker serves
 	Policies     atomic.Pointer[[]statement.Proof] // the policy revisions to serve; nil gives a 404
 	PipeTo       atomic.Pointer[string]            // where key pipes connect to; nil gives a 503
 
@@ -62,7 +62,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 	mux.HandleFunc("GET /v1/watch", b.serveWatch)
 	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.serveKeyPipe)
 	mux.HandleFunc("GET /v1/tile/{path...}", func(w http.ResponseWriter, r *http.Request) {
-		data, err := b.Record.Source()(strings.TrimPrefix(r.URL.Path, "/v1/"))
+		data, err := b.AuditLog.Source()(strings.TrimPrefix(r.URL.Path, "/v1/"))
 		if err != nil {
 			t.Errorf("asked for %s: %v", r.URL.Path, err)
 		}

@@ -54,17 +54,17 @@ func NewMachine(t testing.TB, d *brokertest.Deployment) *Machine {
 	m := &Machine{T: t, Deployment: d, Dir: t.TempDir(), Clock: &FakeClock{}, BootID: "boot-1", Log: &Journal{}}
 	m.Units = NewCgroupUnits(t)
 	m.Units.Sudoers = filepath.Join(m.Dir, "run", "sudoers.d")
-	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), MachineID, statement.Ed25519,
+	if _, err := m.AgentDir().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), MachineID, statement.Ed25519,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-// Spool opens the agent's state directory.
-func (m *Machine) Spool() *storage.Spool {
+// AgentDir opens the agent's state directory.
+func (m *Machine) AgentDir() *storage.AgentDir {
 	m.T.Helper()
-	s, err := storage.NewSpool(filepath.Join(m.Dir, "host"), m.Log.Logger(), m.Clock.Wall)
+	s, err := storage.NewAgentDir(filepath.Join(m.Dir, "host"), m.Log.Logger(), m.Clock.Wall)
 	if err != nil {
 		m.T.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func (m *Machine) Enforce() {
 // StoreDossier writes a grant proof into the state directory.
 func (m *Machine) StoreDossier(d broker.Dossier) broker.Stem {
 	m.T.Helper()
-	if err := m.Spool().PutDossier(d, nil); err != nil {
+	if err := m.AgentDir().PutDossier(d, nil); err != nil {
 		m.T.Fatal(err)
 	}
 	return d.Stem()
@@ -182,7 +182,7 @@ func (m *Machine) WriteFile(path, text string, mode os.FileMode) {
 // Reports returns the reports that are queued in the state directory, in order, with batches expanded.
 func (m *Machine) Reports() []statement.Report {
 	m.T.Helper()
-	files := m.Spool()
+	files := m.AgentDir()
 	paths, _ := filepath.Glob(files.Path(storage.ReportDir, "[0-9]*.json")) // the pattern is well formed
 	var all []statement.Report
 	for _, path := range paths {
@@ -228,16 +228,16 @@ func (m *Machine) CountFiles(dir string) int {
 	return len(files)
 }
 
-// WriteSpoolFile writes arbitrary data to a file in the state directory.
-func (m *Machine) WriteSpoolFile(data []byte, parts ...string) {
+// WriteAgentFile writes arbitrary data to a file in the state directory.
+func (m *Machine) WriteAgentFile(data []byte, parts ...string) {
 	m.T.Helper()
-	m.WriteFile(m.Spool().Path(parts...), string(data), 0o600)
+	m.WriteFile(m.AgentDir().Path(parts...), string(data), 0o600)
 }
 
-// LoadSpool returns what the next agent would read.
-func (m *Machine) LoadSpool() storage.Contents {
+// LoadAgentDir returns what the next agent would read.
+func (m *Machine) LoadAgentDir() storage.Contents {
 	m.T.Helper()
-	c, err := m.Spool().Load()
+	c, err := m.AgentDir().Load()
 	if err != nil {
 		m.T.Fatal(err)
 	}

@@ -49,7 +49,7 @@ func StrictDossier(d *brokertest.Deployment) broker.Dossier {
 // SignRestore returns dave's signed message that the brokers were restored from an audit log of 200 events.
 func SignRestore(d *brokertest.Deployment, edit func(*statement.Restore)) statement.Proof {
 	body := statement.Restore{Head: d.Head(statement.KindRestore, "dave"), Epoch: 1, Size: 200,
-		Root: NewRecord(d.T, 200, Unchanged).Head.Root, Why: "all disks burnt"}
+		Root: NewAuditLog(d.T, 200, Unchanged).Head.Root, Why: "all disks burnt"}
 	if edit != nil {
 		edit(&body)
 	}

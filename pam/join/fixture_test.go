@@ -173,11 +173,11 @@ func newMachine(t *testing.T) machine {
 	m := machine{t: t, clock: new(hosttest.FakeClock)}
 	dir := t.TempDir()
 	silent := slog.New(slog.DiscardHandler)
-	spool, err := storage.NewSpool(filepath.Join(dir, "host"), silent, m.clock.Wall)
+	agentDir, err := storage.NewAgentDir(filepath.Join(dir, "host"), silent, m.clock.Wall)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Machine = &Machine{Spool: spool, Uplink: uplinktest.Start(t), ID: statement.HashOf([]byte(dir)),
+	m.Machine = &Machine{AgentDir: agentDir, Uplink: uplinktest.Start(t), ID: statement.HashOf([]byte(dir)),
 		KeyType: statement.Ed25519, HostKeys: hosttest.ReadHostKeys, Clock: m.clock.Clock(), Random: rand.Reader, Log: silent}
 	hasRetried := false
 	m.Clock.After = func(time.Duration) <-chan time.Time {
@@ -208,14 +208,14 @@ func (m machine) wantRefused(line invite.Line, kind broker.Kind, text string) {
 // wantUntouched checks that the machine has neither a token nor a policy.
 func (m machine) wantUntouched() {
 	m.t.Helper()
-	if policies, _ := os.ReadDir(m.Spool.Path(storage.PolicyDir)); m.Spool.Has(storage.EnrolmentFile) || len(policies) > 0 {
+	if policies, _ := os.ReadDir(m.AgentDir.Path(storage.PolicyDir)); m.AgentDir.Has(storage.EnrolmentFile) || len(policies) > 0 {
 		m.t.Error("the machine has saved a token or a policy")
 	}
 }
 
 func (m machine) identity() statement.Key {
 	m.t.Helper()
-	held, err := m.Spool.LoadEnrolment()
+	held, err := m.AgentDir.LoadEnrolment()
 	if err != nil {
 		m.t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ import (
 
 // Machine holds what joining needs from this machine.
 type Machine struct {
-	Spool    *storage.Spool
+	AgentDir *storage.AgentDir
 	Uplink   link.Uplink
 	Broker   string // host:port to dial instead of the join code's address; may be empty
 	ID       statement.Hash
@@ -64,12 +64,12 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 		return m.fetchReplacement(ctx, line, *m.Replacement)
 	}
 
-	held, err := m.Spool.LoadEnrolment()
+	held, err := m.AgentDir.LoadEnrolment()
 	isEnrolled := err == nil
 	switch {
 	case isEnrolled && isEnrolledWith(held, line):
 		return m.resume(held, line)
-	case !isEnrolled && !errors.Is(err, storage.ErrNotEnrolled) && !m.Spool.MayEnrolAgain():
+	case !isEnrolled && !errors.Is(err, storage.ErrNotEnrolled) && !m.AgentDir.MayEnrolAgain():
 		return Invitation{}, err
 	}
 
@@ -79,7 +79,7 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 	if line.Kind == invite.Pool {
 		return m.fetchPool(ctx, line, held)
 	}
-	if isEnrolled && !m.Spool.MayEnrolAgain() {
+	if isEnrolled && !m.AgentDir.MayEnrolAgain() {
 		return Invitation{}, broker.Refusef(broker.Conflict, storage.EnrolledHint,
 			"this machine is already enrolled as %s, and not with this join code", held.Host.Name)
 	}
@@ -101,14 +101,14 @@ func isEnrolledWith(held storage.Enrolment, line invite.Line) bool {
 }
 
 func (m *Machine) resume(held storage.Enrolment, line invite.Line) (Invitation, error) {
-	if m.Spool.Has(storage.RemovalFile) {
+	if m.AgentDir.Has(storage.RemovalFile) {
 		return Invitation{}, broker.Refusef(broker.Denied, "get a join code for this one host: pim-ssh host add NAME",
 			"this machine has already used the join code, and an operator has since removed host %s", held.Host.Name)
 	}
-	if err := m.Spool.CheckMachine(m.ID); err != nil {
+	if err := m.AgentDir.CheckMachine(m.ID); err != nil {
 		return Invitation{}, err
 	}
-	chain, _, err := m.Spool.Policy()
+	chain, _, err := m.AgentDir.Policy()
 	return Invitation{Line: line, Chain: chain, Pool: held.TokenBody.Pool, IsRepeated: true}, err
 }
 
@@ -159,7 +159,7 @@ func (m *Machine) readLetter(ctx context.Context, line invite.Line, chain policy
 // Enrol redeems a single host's join code, and returns once the brokers have accepted this machine. The caller then
 // starts the agent.
 func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
-	if in.IsRepeated && m.Spool.Has(storage.EnrolledFile) && !m.Spool.Has(storage.UnknownHostFile) {
+	if in.IsRepeated && m.AgentDir.Has(storage.EnrolledFile) && !m.AgentDir.Has(storage.UnknownHostFile) {
 		return nil
 	}
 
@@ -178,7 +178,7 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 			return err
 		}
 	}
-	held, err := m.Spool.LoadEnrolment()
+	held, err := m.AgentDir.LoadEnrolment()
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 		return fmt.Errorf("cannot enrol as %s: %w", held.Host.Name, err)
 	}
 
-	m.Spool.Discard(storage.UnknownHostFile)
+	m.AgentDir.Discard(storage.UnknownHostFile)
 	return nil
 }
 
@@ -227,8 +227,8 @@ func (m *Machine) save(in Invitation) error {
 	if err != nil {
 		return err
 	}
-	if _, err := m.Spool.Enrol(data, m.ID, m.KeyType, m.Random); err != nil {
+	if _, err := m.AgentDir.Enrol(data, m.ID, m.KeyType, m.Random); err != nil {
 		return err
 	}
-	return m.Spool.PutTime(storage.UnknownHostFile, m.Clock.Now())
+	return m.AgentDir.PutTime(storage.UnknownHostFile, m.Clock.Now())
 }

@@ -44,7 +44,7 @@ func TestALineEnrolsOneMachineOnce(t *testing.T) {
 	s.must(thief.join(t.Context(), other)) // neither refusal has used up the line or the machine
 
 	s.must(db1.join(t.Context(), line))
-	s.must(db1.Spool.PutTime(storage.EnrolledFile, brokertest.Now())) // as the agent does
+	s.must(db1.AgentDir.PutTime(storage.EnrolledFile, brokertest.Now())) // as the agent does
 	db1.clock.Pass(48 * time.Hour)
 	s.must(db1.join(t.Context(), line))
 	if db1.identity() != identity || s.identityOf("db1") != identity {
@@ -79,7 +79,7 @@ func TestOfTwoMachinesThatReadTheLetterOnlyOneEnrols(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		m.wantRefused(line, broker.Conflict, want)
-		if !m.Spool.MayEnrolAgain() {
+		if !m.AgentDir.MayEnrolAgain() {
 			t.Error("the machine would refuse a new join code")
 		}
 	}
@@ -173,7 +173,7 @@ func TestAnInterruptedJoinContinues(t *testing.T) {
 		})
 		m.wantRefused(line, broker.Unavailable, "")
 		s.lie.Store(nil)
-		if err := m.join(t.Context(), line); err != nil || s.identityOf(name) != m.identity() || m.Spool.MayEnrolAgain() {
+		if err := m.join(t.Context(), line); err != nil || s.identityOf(name) != m.identity() || m.AgentDir.MayEnrolAgain() {
 			t.Errorf("after %v: %v", step, err)
 		}
 	}
@@ -204,14 +204,14 @@ func TestAnEnrolledMachineRepeatsItsLineWithoutBrokersUnlessItIsACopyOrRemoved(t
 	s.must(m.join(t.Context(), line))
 	s.answer("", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	m.wantRefused(line, broker.Unavailable, "") // the agent has not confirmed the enrolment yet
-	s.must(m.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
+	s.must(m.AgentDir.PutTime(storage.EnrolledFile, brokertest.Now()))
 	s.must(m.join(t.Context(), line))
 
 	asUsers := line
 	asUsers.Kind = invite.User
 	m.wantRefused(asUsers, broker.Invalid, "adds a user, not a host")
 
-	s.must(m.Spool.PutTime(storage.UnknownHostFile, brokertest.Now()))
+	s.must(m.AgentDir.PutTime(storage.UnknownHostFile, brokertest.Now()))
 	m.wantRefused(line, broker.Unavailable, "")
 
 	own := m.ID
@@ -219,10 +219,10 @@ func TestAnEnrolledMachineRepeatsItsLineWithoutBrokersUnlessItIsACopyOrRemoved(t
 	m.wantRefused(line, "", "different machine-id")
 	m.ID = own
 
-	s.must(m.Spool.Put([]byte("{"), storage.PolicyDir, storage.PolicyName(2)))
+	s.must(m.AgentDir.Put([]byte("{"), storage.PolicyDir, storage.PolicyName(2)))
 	m.wantRefused(line, "", storage.PolicyName(2))
 
-	s.must(m.Spool.Put([]byte("{}"), storage.RemovalFile))
+	s.must(m.AgentDir.Put([]byte("{}"), storage.RemovalFile))
 	m.wantRefused(line, broker.Denied, "an operator has since removed host db1")
 }
 
@@ -230,13 +230,13 @@ func TestADamagedEnrolmentIsReplacedOnlyAfterTheHostWasRemoved(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
-	s.must(m.Spool.Put([]byte("{"), storage.EnrolmentFile))
+	s.must(m.AgentDir.Put([]byte("{"), storage.EnrolmentFile))
 	line := s.add("db1")
 	if _, err := m.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), storage.EnrolmentFile) {
 		t.Errorf("got %v", err)
 	}
-	s.must(m.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
-	s.must(m.Spool.Put([]byte("{}"), storage.RemovalFile))
+	s.must(m.AgentDir.PutTime(storage.EnrolledFile, brokertest.Now()))
+	s.must(m.AgentDir.Put([]byte("{}"), storage.RemovalFile))
 	s.must(m.join(t.Context(), line))
 	if s.identityOf("db1") != m.identity() {
 		t.Error("db1 is not enrolled")
@@ -272,7 +272,7 @@ func TestAFaultOfTheMachineIsReportedAndDoesNotUseUpTheLine(t *testing.T) {
 	if err := m.Enrol(t.Context(), in); !errors.Is(err, fault) {
 		t.Errorf("without random bytes: %v", err)
 	}
-	s.must(m.Spool.Put([]byte("{"), storage.EnrolmentFile))
+	s.must(m.AgentDir.Put([]byte("{"), storage.EnrolmentFile))
 	if err := m.Enrol(t.Context(), in); err == nil || !strings.Contains(err.Error(), storage.EnrolmentFile) {
 		t.Errorf("with a damaged token: %v", err)
 	}
@@ -320,11 +320,11 @@ func (m machine) joinPool(s *site, line invite.Line, hostname string) Invitation
 	settings := pool.Settings{Name: in.Pool, Chain: filepath.Join(dir, "chain"), Key: filepath.Join(dir, "key"), KeyType: statement.Ed25519}
 	s.must(os.WriteFile(settings.Chain, chain, 0o600))
 	s.must(os.WriteFile(settings.Key, key, 0o600))
-	s.must((&pool.Machine{Settings: settings, Spool: m.Spool, RunDir: dir, Uplink: m.Uplink, ID: m.ID, Hostname: hostname,
+	s.must((&pool.Machine{Settings: settings, AgentDir: m.AgentDir, RunDir: dir, Uplink: m.Uplink, ID: m.ID, Hostname: hostname,
 		Addresses: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr(brokertest.PoolAddress)} },
 		HostKeys:  m.HostKeys, Clock: m.Clock, Random: m.Random, Log: m.Log,
 		Start: func(context.Context) error { return nil }}).Enrol(m.t.Context(), in.ChangesKey))
-	s.must(m.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
+	s.must(m.AgentDir.PutTime(storage.EnrolledFile, brokertest.Now()))
 	return in
 }
 
@@ -363,7 +363,7 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 	key, _ := storage.PublicKey(newer.ProvisioningKey())
 	s.setPoolKeys(key)
 	for i, revision := range s.Chain.Proofs() { // as the agent does
-		s.must(one.Spool.PutJSON(revision, storage.PolicyDir, storage.PolicyName(uint64(i+1))))
+		s.must(one.AgentDir.PutJSON(revision, storage.PolicyDir, storage.PolicyName(uint64(i+1))))
 	}
 	one.wantRefused(line, broker.Denied, "no pool in the policy accepts this join code")
 }

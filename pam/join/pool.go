@@ -24,7 +24,7 @@ func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.
 	}
 
 	name, listed := line.PoolIn(chain.Current())
-	if own, _, err := m.Spool.Policy(); err == nil && own.Place(chain.Ref()) == policy.Known {
+	if own, _, err := m.AgentDir.Policy(); err == nil && own.Place(chain.Ref()) == policy.Known {
 		name, listed = line.PoolIn(own.Current()) // a revoked join code must not replace a working key
 	}
 	switch {

@@ -20,7 +20,7 @@ import (
 type Replacement struct {
 	RunDir      string // the agent's run directory
 	IsEnforcing bool
-	Confirm     func(next *storage.Spool) error // called before an enforcing host changes
+	Confirm     func(next *storage.AgentDir) error // called before an enforcing host changes
 
 	// These are used with a pool's join code, as in pool.Machine.
 	Address   string
@@ -29,12 +29,12 @@ type Replacement struct {
 }
 
 func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Replacement) (Invitation, error) {
-	temporary, err := storage.NewSpool(r.RunDir+"/join-"+line.Mailbox().String(), m.Log, m.Clock.Wall)
+	temporary, err := storage.NewAgentDir(r.RunDir+"/join-"+line.Mailbox().String(), m.Log, m.Clock.Wall)
 	if err != nil {
 		return Invitation{}, err
 	}
 
-	old, _ := m.Spool.LoadEnrolment() // both enrolments may be missing or damaged
+	old, _ := m.AgentDir.LoadEnrolment() // both enrolments may be missing or damaged
 	earlierRun, _ := temporary.LoadEnrolment()
 	if old.Identity != nil && reflect.DeepEqual(old.Identity, earlierRun.Identity) {
 		return m.resume(old, line)
@@ -48,7 +48,7 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 	}
 
 	next := *m
-	next.Spool = temporary
+	next.AgentDir = temporary
 	next.Replacement = nil
 	in, err := next.Fetch(ctx, line)
 	switch {
@@ -79,7 +79,7 @@ func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 		return nil
 	}
 
-	_, err := next.Spool.LoadEnrolment()
+	_, err := next.AgentDir.LoadEnrolment()
 	in.IsRepeated = err == nil
 	if in.Pool != "" {
 		err = next.enrolInPool(ctx, *in, *m.Replacement)
@@ -87,14 +87,14 @@ func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 		err = next.Enrol(ctx, *in)
 	}
 	if err == nil && m.Replacement.IsEnforcing {
-		err = m.Replacement.Confirm(next.Spool)
+		err = m.Replacement.Confirm(next.AgentDir)
 	}
 	if err != nil {
 		return err
 	}
 
 	in.IsRepeated = true
-	return m.Spool.CopyEnrolmentFrom(next.Spool, m.ID)
+	return m.AgentDir.CopyEnrolmentFrom(next.AgentDir, m.ID)
 }
 
 // hasKeyOfOtherHost reports whether two hosts of one deployment would share an SSH host key. If the original is in a
@@ -104,20 +104,20 @@ func (m *Machine) hasKeyOfOtherHost(ctx context.Context, old storage.Enrolment, 
 	if old.TokenBody.Deployment != in.Chain.Deployment() || old.Host.Name == token.Name {
 		return false
 	}
-	reported, _ := m.Spool.Read(storage.HostKeysFile) // missing if the agent never enrolled
-	keys, _ := m.HostKeys(ctx)                        // enrolment reports this error later
+	reported, _ := m.AgentDir.Read(storage.HostKeysFile) // missing if the agent never enrolled
+	keys, _ := m.HostKeys(ctx)                           // enrolment reports this error later
 	return slices.ContainsFunc(keys, func(key statement.Key) bool { return bytes.Contains(reported, []byte(key)) })
 }
 
 func (m *Machine) enrolInPool(ctx context.Context, in Invitation, r Replacement) error {
 	chain, key, err := in.PoolFiles()
-	if err := cmp.Or(err, m.Spool.Put(chain, "chain"), m.Spool.Put(key, "key")); err != nil {
+	if err := cmp.Or(err, m.AgentDir.Put(chain, "chain"), m.AgentDir.Put(key, "key")); err != nil {
 		return err
 	}
 	member := pool.Machine{
-		Settings: pool.Settings{Name: in.Pool, Chain: m.Spool.Path("chain"), Key: m.Spool.Path("key"),
+		Settings: pool.Settings{Name: in.Pool, Chain: m.AgentDir.Path("chain"), Key: m.AgentDir.Path("key"),
 			Address: r.Address, KeyType: m.KeyType},
-		Spool: m.Spool, Uplink: m.Uplink, Broker: cmp.Or(m.Broker, in.Line.Address), ID: m.ID, HostKeys: m.HostKeys,
+		AgentDir: m.AgentDir, Uplink: m.Uplink, Broker: cmp.Or(m.Broker, in.Line.Address), ID: m.ID, HostKeys: m.HostKeys,
 		Hostname: r.Hostname, Addresses: r.Addresses, Clock: m.Clock, Random: m.Random, Log: m.Log,
 		Start: func(context.Context) error { return nil },
 	}

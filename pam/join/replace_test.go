@@ -25,12 +25,12 @@ import (
 func (s *site) cloneOf(original machine) machine {
 	clone := newMachine(s.t)
 	clone.ID = original.ID
-	s.must(os.CopyFS(clone.Spool.Path(), os.DirFS(original.Spool.Path())))
+	s.must(os.CopyFS(clone.AgentDir.Path(), os.DirFS(original.AgentDir.Path())))
 	keys, err := clone.HostKeys(s.t.Context())
 	s.must(err)
-	s.must(clone.Spool.PutJSON(map[string]any{"keys": keys}, storage.HostKeysFile))
-	s.must(clone.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
-	s.must(clone.Spool.Put([]byte("a report"), storage.ReportDir, "0000000000000001.json"))
+	s.must(clone.AgentDir.PutJSON(map[string]any{"keys": keys}, storage.HostKeysFile))
+	s.must(clone.AgentDir.PutTime(storage.EnrolledFile, brokertest.Now()))
+	s.must(clone.AgentDir.Put([]byte("a report"), storage.ReportDir, "0000000000000001.json"))
 	return clone
 }
 
@@ -42,7 +42,7 @@ func (m machine) newHostKeys() {
 
 func (m machine) files() map[string]string {
 	files := map[string]string{}
-	_ = filepath.WalkDir(m.Spool.Path(), func(path string, _ fs.DirEntry, _ error) error {
+	_ = filepath.WalkDir(m.AgentDir.Path(), func(path string, _ fs.DirEntry, _ error) error {
 		data, _ := os.ReadFile(path) // a directory counts as empty
 		files[path] = string(data)
 		return nil
@@ -102,7 +102,7 @@ func TestAMachineStartsAfreshAndLeavesTheOriginalAlone(t *testing.T) {
 			if s.identityOf("db2") != m.identity() || first.identityOf("db1") != original.identity() {
 				t.Error("the brokers do not have both hosts")
 			}
-			if kept, _ := filepath.Glob(m.Spool.Path("unsent-*", "*")); len(kept) != 1 {
+			if kept, _ := filepath.Glob(m.AgentDir.Path("unsent-*", "*")); len(kept) != 1 {
 				t.Errorf("the unsent reports are %q", kept)
 			}
 		})

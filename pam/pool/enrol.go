@@ -35,7 +35,7 @@ type Settings struct {
 // Machine holds what an enrolment needs from this machine.
 type Machine struct {
 	Settings
-	Spool     *storage.Spool
+	AgentDir  *storage.AgentDir
 	RunDir    string // where a failed renewal is noted
 	Uplink    link.Uplink
 	Broker    string // host:port to dial in place of the policy's addresses; may be empty
@@ -70,7 +70,7 @@ const imageHint = "its image was created from an enrolled machine: see POOLS in 
 func (m *Machine) Enrol(ctx context.Context, renew bool) error {
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	for {
-		first := !m.Spool.Has(storage.EnrolledFile)
+		first := !m.AgentDir.Has(storage.EnrolledFile)
 		err := m.attempt(ctx, first, renew)
 		if !first || broker.KindOf(err) != broker.Unavailable {
 			return err
@@ -121,7 +121,7 @@ func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain 
 // load returns this machine's enrolment and its policy. If it is not enrolled, the policy comes from the signed policy
 // file.
 func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
-	held, err := m.Spool.LoadEnrolment()
+	held, err := m.AgentDir.LoadEnrolment()
 	if errors.Is(err, storage.ErrNotEnrolled) {
 		chain, err := trustroot.FromImage(m.Chain, m.Clock.Now())
 		return storage.Enrolment{}, chain, err
@@ -129,20 +129,20 @@ func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 
 	switch {
 	case err != nil:
-	case m.Spool.CheckMachine(m.ID) != nil:
+	case m.AgentDir.CheckMachine(m.ID) != nil:
 		err = fmt.Errorf("this machine has the state directory of host %s, which has a different machine-id; %s", held.Host.Name, imageHint)
 	case held.TokenBody.Pool != m.Name:
 		err = fmt.Errorf("this machine is already enrolled as %s, which is not in pool %s: remove pool from "+
 			"host.yaml, or replace the machine",
 			held.Host.Name, m.Name)
-	case m.Spool.Has(storage.RemovalFile):
+	case m.AgentDir.Has(storage.RemovalFile):
 		err = fmt.Errorf("an operator removed host %s, so it cannot enrol again: replace the machine", held.Host.Name)
 	}
 	if err != nil {
 		return storage.Enrolment{}, policy.Chain{}, err
 	}
 
-	chain, _, err := m.Spool.Policy()
+	chain, _, err := m.AgentDir.Policy()
 	return held, chain, err
 }
 
@@ -154,7 +154,7 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	if address, err := m.addressIn(pool); err != nil || address != token.Addresses[0] {
 		return true
 	}
-	if m.Spool.Has(storage.UnknownHostFile) || poolenrol.CheckMember(doc, token, held.TokenSigner) != nil {
+	if m.AgentDir.Has(storage.UnknownHostFile) || poolenrol.CheckMember(doc, token, held.TokenSigner) != nil {
 		return true
 	}
 	if m.mayBeLostByRestore(token) {
@@ -171,7 +171,7 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 // mayBeLostByRestore reports whether restored brokers may have an earlier token of this host, with its old address.
 // If they lack its first token, they do not know the host, and the agent enrols it again.
 func (m *Machine) mayBeLostByRestore(token statement.HostToken) bool {
-	restore, _ := m.Spool.LoadEpoch() // the agent repairs a damaged file
+	restore, _ := m.AgentDir.LoadEpoch() // the agent repairs a damaged file
 	isRenewal := token.Admitted != 0
 	isInThePast := restore.Created < m.Clock.Now() // otherwise the next token would be due too
 	return isRenewal && isInThePast && token.Created <= restore.Created
@@ -181,14 +181,14 @@ func (m *Machine) mayBeLostByRestore(token statement.HostToken) bool {
 func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enrolment, error) {
 	var err error
 	if held.Identity == nil {
-		_, err = m.Spool.Enrol(file.data, m.ID, m.KeyType, m.Random)
+		_, err = m.AgentDir.Enrol(file.data, m.ID, m.KeyType, m.Random)
 	} else {
-		err = m.Spool.ReplaceToken(file.data)
+		err = m.AgentDir.ReplaceToken(file.data)
 	}
 	if err != nil {
 		return storage.Enrolment{}, err
 	}
-	return m.Spool.LoadEnrolment()
+	return m.AgentDir.LoadEnrolment()
 }
 
 // renew gets a new token, and saves it only after the brokers have accepted it. Until then, a host that the brokers
@@ -213,5 +213,5 @@ func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain polic
 	if err := m.submit(ctx, held, chain); err != nil {
 		return err
 	}
-	return m.Spool.ReplaceToken(file.data)
+	return m.AgentDir.ReplaceToken(file.data)
 }

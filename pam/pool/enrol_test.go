@@ -126,15 +126,15 @@ func TestAnOldImageLearnsTheBrokersKeyAndThenTheDelayedRevisions(t *testing.T) {
 func TestARenewalFailsInAnotherPoolOrWithDamagedState(t *testing.T) {
 	for want, spoil := range map[string]func(*booted){
 		"which is not in pool web": func(b *booted) { b.Name = "web" },
-		storage.EnrolmentFile:      func(b *booted) { b.must(b.Spool.Put([]byte("{"), storage.EnrolmentFile)) },
+		storage.EnrolmentFile:      func(b *booted) { b.must(b.AgentDir.Put([]byte("{"), storage.EnrolmentFile)) },
 		storage.EnrolmentFile + ": ": func(b *booted) { // while the renewal runs
 			b.HostKeys = func(ctx context.Context) ([]statement.Key, error) {
-				b.must(b.Spool.Put([]byte("{"), storage.EnrolmentFile))
+				b.must(b.AgentDir.Put([]byte("{"), storage.EnrolmentFile))
 				return hosttest.ReadHostKeys(ctx)
 			}
 		},
 		storage.PolicyName(2): func(b *booted) {
-			b.must(b.Spool.Put([]byte("{"), storage.PolicyDir, storage.PolicyName(2)))
+			b.must(b.AgentDir.Put([]byte("{"), storage.PolicyDir, storage.PolicyName(2)))
 		},
 	} {
 		b := boot(t, brokertest.NewWithPools(t, nil))
@@ -162,18 +162,18 @@ func TestATokenOfAProvisioningKeyIsRenewedOnlyIfBrokersWouldNotAcceptIt(t *testi
 	b.enrol()
 	b.clock.Pass(2 * renewAfter.Std())
 	old := b.enrol()
-	b.must(b.Spool.PutTime(storage.UnknownHostFile, b.Clock.Now()))
+	b.must(b.AgentDir.PutTime(storage.UnknownHostFile, b.Clock.Now()))
 	if unknown := b.enrol(); old != 1 || unknown != 2 {
 		t.Errorf("%d enrolments with an old token, %d once brokers have forgotten the host", old, unknown)
 	}
-	b.Spool.Discard(storage.UnknownHostFile)
+	b.AgentDir.Discard(storage.UnknownHostFile)
 
 	revise(p, func(doc *policy.Document) {
 		p.PoolKey, _ = brokertest.PrivateKey(t)
 		p.AddTo(doc)
 	})
 	b.show(p.Chain.Proofs())
-	b.must(b.Spool.PutPolicy(p.Chain))
+	b.must(b.AgentDir.PutPolicy(p.Chain))
 	if err := b.Enrol(t.Context(), false); err == nil || !strings.Contains(err.Error(), "SHA256:") {
 		t.Errorf("with a key that the policy no longer lists: %v", err)
 	}
@@ -185,7 +185,7 @@ func TestARenewalIsRepeatedOnceAfterARestore(t *testing.T) {
 	b.clock.Stop()
 	restoreInAMinute := func() {
 		proof := hosttest.SignRestore(p.Deployment, func(r *statement.Restore) { r.Created = b.Clock.Now() + 60 })
-		b.must(b.Spool.PutJSON(proof, storage.EpochFile))
+		b.must(b.AgentDir.PutJSON(proof, storage.EpochFile))
 	}
 	b.enrol()
 	restoreInAMinute()

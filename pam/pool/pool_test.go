@@ -46,9 +46,9 @@ func boot(t *testing.T, p *brokertest.Pools) *booted {
 	b := &booted{t: t, pools: p, broker: hosttest.NewScriptedBroker(t, p.Deployment, p.BrokerKey), clock: &hosttest.FakeClock{}}
 	b.show(p.Chain.Proofs())
 	log := new(hosttest.Journal).Logger()
-	files, err := storage.NewSpool(filepath.Join(dir, "host"), log, b.clock.Wall)
+	files, err := storage.NewAgentDir(filepath.Join(dir, "host"), log, b.clock.Wall)
 	b.must(err)
-	b.Machine = &Machine{Spool: files, RunDir: dir, Uplink: uplinktest.Start(t), Broker: b.broker.Address(), ID: hosttest.MachineID,
+	b.Machine = &Machine{AgentDir: files, RunDir: dir, Uplink: uplinktest.Start(t), Broker: b.broker.Address(), ID: hosttest.MachineID,
 		Settings: Settings{Name: "app", Chain: filepath.Join(dir, "chain"), Key: filepath.Join(dir, "key"), KeyType: statement.Ed25519},
 		Hostname: "VM7.internal", HostKeys: hosttest.ReadHostKeys, Clock: b.clock.Clock(), Random: rand.Reader, Log: log,
 		Start: func(context.Context) error { b.starts++; return nil }}
@@ -113,13 +113,13 @@ func (b *booted) inCloud(instance *string) {
 func (b *booted) enrol() int {
 	b.t.Helper()
 	b.must(b.Enrol(b.t.Context(), false))
-	b.must(b.Spool.PutTime(storage.EnrolledFile, b.Clock.Now()))
+	b.must(b.AgentDir.PutTime(storage.EnrolledFile, b.Clock.Now()))
 	return len(b.broker.Posted())
 }
 
 func (b *booted) held() storage.Contents {
 	b.t.Helper()
-	contents, err := b.Spool.Load()
+	contents, err := b.AgentDir.Load()
 	b.must(err)
 	return contents
 }
@@ -198,7 +198,7 @@ func TestAFormerStewardGivesAnExpiredImageNoPolicy(t *testing.T) {
 		b.clock.Stop()
 		b.clock.Pass(b.ImageExpires().Sub(b.Clock.Now()).Std())
 		b.wantError(false, "new machines cannot enrol with it")
-		if b.starts != 0 || b.Spool.Has(storage.EnrolmentFile) {
+		if b.starts != 0 || b.AgentDir.Has(storage.EnrolmentFile) {
 			t.Error("the machine has a policy")
 		}
 	}
@@ -351,7 +351,7 @@ func TestACopyOfAnEnrolledMachineIsRefused(t *testing.T) {
 	b.ID = statement.HashOf([]byte("another"))
 	b.wantError(false, imageHint)
 	b.ID = hosttest.MachineID
-	b.must(b.Spool.Put([]byte("{}"), storage.RemovalFile))
+	b.must(b.AgentDir.Put([]byte("{}"), storage.RemovalFile))
 	b.wantError(true, "an operator removed host web-7")
 	if posted := len(b.broker.Posted()); posted != 1 {
 		t.Errorf("%d enrolments", posted)
@@ -363,11 +363,11 @@ func TestAHostOutsideItsPoolGrantsNothingAndStaysClosed(t *testing.T) {
 	b := boot(t, p)
 	b.enrol()
 	revise(p, func(doc *policy.Document) { doc.Pools["app"].Labels["tier"] = "db" })
-	b.must(b.Spool.PutPolicy(p.Chain))
+	b.must(b.AgentDir.PutPolicy(p.Chain))
 	b.must(b.held().PolicyError)
 	revise(p, func(doc *policy.Document) { delete(doc.Pools, "app") })
-	b.must(b.Spool.PutPolicy(p.Chain))
-	_, host, err := b.Spool.Policy()
+	b.must(b.AgentDir.PutPolicy(p.Chain))
+	_, host, err := b.AgentDir.Policy()
 	if stop := b.held().PolicyError; err != nil || host.Labels["tier"] != "db" || stop == nil {
 		t.Errorf("labels %v, stopped by %v: %v", host.Labels, stop, err)
 	}

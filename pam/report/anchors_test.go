@@ -74,11 +74,11 @@ func TestTheLogsOfAnEntryAreNamedWhileItLastsAndAtItsEnd(t *testing.T) {
 		"recordings/00/00/01/log": "", "recordings/00/00/02/log": "", "recordings/00/00/03/log": ""}
 	for _, want := range []string{"1 [/00/00/02 /00/00/03] false", "1 [/00/00/02] true"} {
 		var got string
-		a.entries.Entries = entryFiles(t, files)
-		a.entries.Entries.Logs = func(entry uint64, dirs []string, isOver bool) {
-			got = strings.ReplaceAll(fmt.Sprint(entry, dirs, isOver), a.entries.Entries.Recordings, "")
+		a.breakglass.BreakglassFiles = breakglassFiles(t, files)
+		a.breakglass.BreakglassFiles.Logs = func(entry uint64, dirs []string, isOver bool) {
+			got = strings.ReplaceAll(fmt.Sprint(entry, dirs, isOver), a.breakglass.BreakglassFiles.Recordings, "")
 		}
-		a.entries.endReport(1)
+		a.breakglass.endReport(1)
 		if got != want {
 			t.Errorf("told %q, want %q", got, want)
 		}

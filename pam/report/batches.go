@@ -111,7 +111,7 @@ func (o *outbox) splitBatch(name file) error {
 		case position < len(batch.Batch):
 			err = o.write(r, len(batch.Batch)-position, name.partMark())
 		default:
-			o.spool.Sync(storage.ReportDir)
+			o.agentDir.Sync(storage.ReportDir)
 			err = o.writeSigned(name, r)
 		}
 		if err != nil {

@@ -143,7 +143,7 @@ func TestBrokersOfRules5GetSingleReports(t *testing.T) {
 	h.refuse = refuseBatches // after a restore
 	h.queueRuns(someGrant, 3, "/usr/bin/id")
 	h.Flush()
-	if names, _ := h.spool.List(storage.ReportDir); len(names) != 5 {
+	if names, _ := h.agentDir.List(storage.ReportDir); len(names) != 5 {
 		t.Errorf("files: %q", names)
 	}
 	h.send(100, false)
@@ -157,9 +157,9 @@ func TestAnInterruptedSplitSendsNothingTwice(t *testing.T) {
 		h.queueRuns(someGrant, 5, "/usr/bin/id")
 		h.Flush()
 		name := file("0000000000000001-batch1.json")
-		path := h.spool.Path(storage.ReportDir, string(name))
+		path := h.agentDir.Path(storage.ReportDir, string(name))
 		whole, err := os.ReadFile(path)
-		err = errors.Join(err, h.splitBatch(name), os.Rename(h.spool.Path(storage.ReportDir, "0000000000000001-kept.json"), path))
+		err = errors.Join(err, h.splitBatch(name), os.Rename(h.agentDir.Path(storage.ReportDir, "0000000000000001-kept.json"), path))
 		if !isReplaced {
 			err = errors.Join(err, os.WriteFile(path, whole, 0o600))
 		}

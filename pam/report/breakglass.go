@@ -24,29 +24,29 @@ import (
 // calls such a session an entry. The agent reports each start, each end and each number that has no file, until a
 // broker has acknowledged them.
 
-// entryWatcher reports break-glass and console sessions.
-type entryWatcher struct {
+// breakglassWatcher reports break-glass and console sessions.
+type breakglassWatcher struct {
 	Config
 	out   *outbox
 	agent Agent
 	// refused is Reporter.Refused.
 	refused func(service string, account statement.Account, grant broker.Stem, why string)
 
-	disk storage.Waiter // for writes to Entries.Spool, so that sessions are still reported while those hang
+	disk storage.Waiter // for writes to Entries.AgentDir, so that sessions are still reported while those hang
 
-	isCaughtUp bool                        // reportNew could read the files, and nothing is left to report
-	tracked    trackedReports              // the queued and acknowledged reports, as of the last poll
-	putAt      map[entryPart]time.Duration // boottime at which each report of an open session was last queued
+	isCaughtUp bool                             // reportNew could read the files, and nothing is left to report
+	tracked    trackedReports                   // the queued and acknowledged reports, as of the last poll
+	putAt      map[breakglassPart]time.Duration // boottime at which each report of an open session was last queued
 }
 
-// entryPart identifies the start or the end of a break-glass or console session.
-type entryPart struct {
+// breakglassPart identifies the start or the end of a break-glass or console session.
+type breakglassPart struct {
 	number uint64
 	isEnd  bool
 }
 
-// entryProgress tracks which break-glass and console sessions have been reported.
-type entryProgress struct {
+// breakglassProgress tracks which break-glass and console sessions have been reported.
+type breakglassProgress struct {
 	Last uint64   `json:"last"` // all sessions up to this number have been seen
 	Open []uint64 `json:"open"` // seen sessions whose start or end no broker has acknowledged
 }
@@ -61,13 +61,13 @@ const (
 
 // run reports new break-glass and console sessions until ctx ends. It reports none while the brokers' rules version is
 // older than feature.BreakglassReports, or while the host is removed.
-func (w *entryWatcher) run(ctx context.Context) {
-	if w.Entries.Spool == "" {
+func (w *breakglassWatcher) run(ctx context.Context) {
+	if w.BreakglassFiles.Dir == "" {
 		return
 	}
 
-	var saved entryProgress
-	err := w.Spool.ReadJSON(&saved, storage.EntriesFile)
+	var saved breakglassProgress
+	err := w.AgentDir.ReadJSON(&saved, storage.BreakglassFile)
 	now := w.reopenIfRemoved(saved)
 	isSaved := err == nil
 	known := err == nil
@@ -76,8 +76,8 @@ func (w *entryWatcher) run(ctx context.Context) {
 		if poll%refusedEvery == 0 {
 			w.reportRefusedCustodians(ctx)
 		}
-		if w.EntriesWatch.Changed() {
-			w.EntriesWatch.Add(w.Entries.Spool, w.Entries.Spare)
+		if w.BreakglassWatch.Changed() {
+			w.BreakglassWatch.Add(w.BreakglassFiles.Dir, w.BreakglassFiles.Spare)
 		} else if isIdle {
 			clock.Await(ctx, w.Clock.Tick(pollPause))
 			continue
@@ -91,9 +91,9 @@ func (w *entryWatcher) run(ctx context.Context) {
 
 		// Copy the files in /run to disk before saving the progress. If a reboot lost them, enter.sh would reuse
 		// numbers that already count as reported.
-		err := w.disk.Do(w.Entries.saveSpare)
+		err := w.disk.Do(w.BreakglassFiles.saveSpare)
 		if err == nil && known && (!isSaved || now.Last != saved.Last || !slices.Equal(now.Open, saved.Open)) {
-			if err = w.Spool.PutJSON(now, storage.EntriesFile); err == nil {
+			if err = w.AgentDir.PutJSON(now, storage.BreakglassFile); err == nil {
 				saved = now
 				isSaved = true
 			}
@@ -110,7 +110,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 
 // reportRefusedCustodians reports logins to breakglass that sshd refused: one of them may be an attempt with a stolen
 // key.
-func (w *entryWatcher) reportRefusedCustodians(ctx context.Context) {
+func (w *breakglassWatcher) reportRefusedCustodians(ctx context.Context) {
 	if w.RefusedCustodians == nil || w.agent.Policy().Breakglass == nil {
 		return
 	}
@@ -126,7 +126,7 @@ func (w *entryWatcher) reportRefusedCustodians(ctx context.Context) {
 
 // reopenIfRemoved marks the sessions after the last acknowledged one as unreported, if the host was removed. Releases
 // up to 0.3.0 counted them as reported.
-func (w *entryWatcher) reopenIfRemoved(p entryProgress) entryProgress {
+func (w *breakglassWatcher) reopenIfRemoved(p breakglassProgress) breakglassProgress {
 	if !w.Host.IsRemoved() {
 		return p
 	}
@@ -142,12 +142,12 @@ func (w *entryWatcher) reopenIfRemoved(p entryProgress) entryProgress {
 
 // reportNew queues the reports that are neither queued nor acknowledged yet, and returns the new progress. If the
 // counter is missing or went backwards, somebody removed files, and that is reported under a new session number.
-func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
-	if _, err := w.Entries.read("last"); storage.IsShortage(err) {
+func (w *breakglassWatcher) reportNew(p breakglassProgress, known bool) breakglassProgress {
+	if _, err := w.BreakglassFiles.read("last"); storage.IsShortage(err) {
 		return p // every file would look lost
 	}
 
-	last, counted := w.Entries.last()
+	last, counted := w.BreakglassFiles.last()
 	var taken uint64
 	if !counted || last < p.Last {
 		last = max(last, p.Last)
@@ -155,7 +155,7 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 			last++
 			taken = last
 		}
-		if err := w.Entries.writeLast(last, &w.disk); err != nil {
+		if err := w.BreakglassFiles.writeLast(last, &w.disk); err != nil {
 			if w.out.logged.Recently("entries\x00uncounted", time.Hour) {
 				return p // already reported; continuing would repeat it at every poll
 			}
@@ -168,7 +168,7 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 		p.Last++
 		p.Open = append(p.Open, p.Last)
 		if p.Last == taken {
-			w.put(w.gapReport(taken, "files of break-glass or console sessions were removed; the remaining ones are in "+w.Entries.Spool))
+			w.put(w.gapReport(taken, "files of break-glass or console sessions were removed; the remaining ones are in "+w.BreakglassFiles.Dir))
 			w.out.Flush()
 		}
 	}
@@ -185,32 +185,32 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 		w.Log.Error("cannot list the reports of break-glass and console sessions; some may be sent twice", "error", err)
 	}
 
-	p.Open = slices.DeleteFunc(p.Open, w.reportEntry)
+	p.Open = slices.DeleteFunc(p.Open, w.reportBreakglass)
 	if w.out.hasQueued() {
 		w.out.Flush()
 	}
 	return p
 }
 
-// reportEntry reports the start and the end of a session unless that was done already. It returns whether the brokers
+// reportBreakglass reports the start and the end of a session unless that was done already. It returns whether the brokers
 // have acknowledged all of the session's reports.
-func (w *entryWatcher) reportEntry(number uint64) bool {
+func (w *breakglassWatcher) reportBreakglass(number uint64) bool {
 	start, at := w.startReport(number)
 	started := w.tracked.deliveryOf(start.What, start.Session, at)
-	if started == unreported && w.isDue(entryPart{number, false}) {
+	if started == unreported && w.isDue(breakglassPart{number, false}) {
 		w.put(start)
-		w.putAt[entryPart{number, false}] = w.Clock.Boot()
-		delete(w.putAt, entryPart{number, true})
+		w.putAt[breakglassPart{number, false}] = w.Clock.Boot()
+		delete(w.putAt, breakglassPart{number, true})
 	}
 
 	ended := acknowledged
 	if w.tracked.awaitsEnd(start) {
 		ended = w.tracked.deliveryOf(statement.HostLeft, start.Session, 0)
 		// Brokers ignore an end that comes before its start.
-		if (ended == unreported || started == unreported) && w.isDue(entryPart{number, true}) {
+		if (ended == unreported || started == unreported) && w.isDue(breakglassPart{number, true}) {
 			if end, isOver := w.endReport(number); isOver {
 				w.put(end)
-				w.putAt[entryPart{number, true}] = w.Clock.Boot()
+				w.putAt[breakglassPart{number, true}] = w.Clock.Boot()
 			}
 		}
 	}
@@ -218,16 +218,16 @@ func (w *entryWatcher) reportEntry(number uint64) bool {
 	if min(started, ended) < acknowledged {
 		return false
 	}
-	maps.DeleteFunc(w.putAt, func(part entryPart, _ time.Duration) bool { return part.number == number })
+	maps.DeleteFunc(w.putAt, func(part breakglassPart, _ time.Duration) bool { return part.number == number })
 	return true
 }
 
-func (w *entryWatcher) isDue(part entryPart) bool {
+func (w *breakglassWatcher) isDue(part breakglassPart) bool {
 	at, wasPut := w.putAt[part]
 	return !wasPut || w.Clock.Boot()-at >= repeatPause
 }
 
-func (w *entryWatcher) put(r statement.Report) {
+func (w *breakglassWatcher) put(r statement.Report) {
 	if r.What == statement.HostEntered && r.Account == "" {
 		w.Log.Error("THE FILE OF A BREAK-GLASS OR CONSOLE SESSION IS MISSING OR DAMAGED", "entry", r.Session,
 			"why", strings.TrimPrefix(r.Items[0], statement.ItemMissing))
@@ -237,19 +237,19 @@ func (w *entryWatcher) put(r statement.Report) {
 
 // startReport returns the report of a session's start, or a gap report if its file is missing or invalid. at is the
 // report's time if every call would give the same time, and otherwise zero.
-func (w *entryWatcher) startReport(number uint64) (_ statement.Report, at statement.Time) {
-	e, err := w.Entries.readEntry(number)
+func (w *breakglassWatcher) startReport(number uint64) (_ statement.Report, at statement.Time) {
+	e, err := w.BreakglassFiles.readBreakglassSession(number)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return w.gapReport(number, "its file was removed"), 0
-	case errors.Is(err, errEmptyEntry):
+	case errors.Is(err, errEmptyBreakglass):
 		return w.gapReport(number, err.Error()), 0
 	case err != nil:
 		return w.gapReport(number, "its file cannot be read: "+err.Error()), 0
 	}
 
 	report := statement.Report{What: statement.HostEntered, Service: e.service, Account: e.account,
-		Session: entryName(number), At: min(e.at, w.Clock.Now()), Items: e.items}
+		Session: breakglassName(number), At: min(e.at, w.Clock.Now()), Items: e.items}
 	if e.service == drillService {
 		report.What = statement.HostDrilled
 		report.Session = ""
@@ -264,7 +264,7 @@ func (w *entryWatcher) startReport(number uint64) (_ statement.Report, at statem
 }
 
 // checkReport returns an error if brokers would refuse a report. Such a report is not even stored.
-func (w *entryWatcher) checkReport(report statement.Report) error {
+func (w *breakglassWatcher) checkReport(report statement.Report) error {
 	head, err := w.Host.NewHead(statement.KindReport, reportLife)
 	if err != nil {
 		return err
@@ -275,27 +275,27 @@ func (w *entryWatcher) checkReport(report statement.Report) error {
 	return err
 }
 
-func entryName(number uint64) string { return fmt.Sprintf("e-%d", number) }
+func breakglassName(number uint64) string { return fmt.Sprintf("e-%d", number) }
 
-func (w *entryWatcher) gapReport(number uint64, why string) statement.Report {
+func (w *breakglassWatcher) gapReport(number uint64, why string) statement.Report {
 	missing := statement.ItemMissing + text.Shorten(text.Printable(why), statement.MaxItem-len(statement.ItemMissing))
-	return statement.Report{What: statement.HostEntered, Service: drillService, Session: entryName(number),
+	return statement.Report{What: statement.HostEntered, Service: drillService, Session: breakglassName(number),
 		At: w.Clock.Now(), Items: []string{missing}}
 }
 
 // endReport returns the report of a session's end, which lists sudo's recordings, if the session has ended.
-func (w *entryWatcher) endReport(number uint64) (_ statement.Report, isOver bool) {
-	e, err := w.Entries.readEntry(number)
+func (w *breakglassWatcher) endReport(number uint64) (_ statement.Report, isOver bool) {
+	e, err := w.BreakglassFiles.readBreakglassSession(number)
 	if err != nil {
-		e = entry{service: "sshd", account: policy.BreakglassAccount, boot: w.BootID}
+		e = breakglassSession{service: "sshd", account: policy.BreakglassAccount, boot: w.BootID}
 	}
-	left, over := w.Entries.end(number, e, w.BootID)
-	if w.Entries.Logs != nil && e.service == "sshd" {
+	left, over := w.BreakglassFiles.end(number, e, w.BootID)
+	if w.BreakglassFiles.Logs != nil && e.service == "sshd" {
 		var dirs []string
 		if err == nil {
-			dirs, _ = w.Entries.recordingDirs(e.lastRecording, left.lastRecording) // the end's report says what is missing
+			dirs, _ = w.BreakglassFiles.recordingDirs(e.lastRecording, left.lastRecording) // the end's report says what is missing
 		}
-		w.Entries.Logs(number, dirs, over)
+		w.BreakglassFiles.Logs(number, dirs, over)
 	}
 	if !over {
 		return statement.Report{}, false
@@ -303,12 +303,12 @@ func (w *entryWatcher) endReport(number uint64) (_ statement.Report, isOver bool
 
 	now := w.Clock.Now()
 	report := statement.Report{What: statement.HostLeft, Service: e.service, Account: e.account,
-		Session: entryName(number), At: min(cmp.Or(left.at, now), now)}
+		Session: breakglassName(number), At: min(cmp.Or(left.at, now), now)}
 	switch {
 	case err != nil:
 		report.Items = []string{statement.ItemMissing + "its file was removed during the session"}
 	case e.service == "sshd":
-		report.Items = w.Entries.recordings(e.lastRecording, left.lastRecording)
+		report.Items = w.BreakglassFiles.recordings(e.lastRecording, left.lastRecording)
 	}
 	if w.checkReport(report) != nil {
 		report.Service = "sshd"

@@ -23,9 +23,9 @@ func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
 		"a time before there was any": "at: -1\nservice: login\naccount: root\ntty: tty1\n",
 		"a drill of a custodian's":    "at: 1000\nservice: pim-hostd\naccount: breakglass\n",
 	} {
-		a.entries.Entries = entryFiles(t, map[string]string{"spool/1": text})
-		reported, _ := a.entries.startReport(1)
-		if a.entries.tracked.awaitsEnd(reported) {
+		a.breakglass.BreakglassFiles = breakglassFiles(t, map[string]string{"spool/1": text})
+		reported, _ := a.breakglass.startReport(1)
+		if a.breakglass.tracked.awaitsEnd(reported) {
 			t.Errorf("%s: its end is waited for", sentence)
 		}
 		if reported.What != statement.HostEntered || reported.Session != "e-1" || len(reported.Items) != 1 ||
@@ -45,12 +45,12 @@ func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
 			"recordings/00\n/00/01/log": ""},
 		"an end before there was time": {"spool/1": entry, "spool/1.left": "at: -5\n"},
 	} {
-		a.entries.Entries = entryFiles(t, files)
-		reported, isOver := a.entries.endReport(1)
+		a.breakglass.BreakglassFiles = breakglassFiles(t, files)
+		reported, isOver := a.breakglass.endReport(1)
 		if !isOver {
 			t.Errorf("%s: it is not over", sentence)
 		}
-		if err := a.entries.checkReport(reported); err != nil || reported.What != statement.HostLeft {
+		if err := a.breakglass.checkReport(reported); err != nil || reported.What != statement.HostLeft {
 			t.Errorf("%s: told as %+v: %v", sentence, reported, err)
 		}
 	}
@@ -62,15 +62,15 @@ func TestThreatRemovedEntriesAreReportedAsOneGap(t *testing.T) {
 	t.Parallel()
 	a := newReportingHost(t)
 	dir := t.TempDir()
-	a.entries.Entries = EntryFiles{Spool: filepath.Join(dir, "entries"), Spare: filepath.Join(dir, "spare")}
-	reported := a.entries.reportNew(entryProgress{}, false)
-	if err := os.RemoveAll(a.entries.Entries.Spool); err != nil {
+	a.breakglass.BreakglassFiles = BreakglassFiles{Dir: filepath.Join(dir, "entries"), Spare: filepath.Join(dir, "spare")}
+	reported := a.breakglass.reportNew(breakglassProgress{}, false)
+	if err := os.RemoveAll(a.breakglass.BreakglassFiles.Dir); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		reported = a.entries.reportNew(reported, true)
+		reported = a.breakglass.reportNew(reported, true)
 	}
-	if last, counted := a.entries.Entries.last(); reported.Last != 1 || last != 1 || !counted {
+	if last, counted := a.breakglass.BreakglassFiles.last(); reported.Last != 1 || last != 1 || !counted {
 		t.Errorf("told up to %d, the last is %d, counted %v", reported.Last, last, counted)
 	}
 	if n := strings.Count(a.Log.String(), "files of break-glass or console sessions were removed"); n != 1 {

@@ -47,7 +47,7 @@ func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	}
 
 	o.filesMu.Lock()
-	names, err := o.spool.List(storage.ReportDir)
+	names, err := o.agentDir.List(storage.ReportDir)
 	for _, name := range names {
 		if f := file(name); f.has(markUrgent) && !f.isPlaceholder() {
 			add(name, waiting, func() (statement.Report, error) { return o.read(name) })
@@ -55,9 +55,9 @@ func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	}
 	o.filesMu.Unlock()
 
-	positions, unlisted := o.spool.ListSubmitted()
+	positions, unlisted := o.agentDir.ListSubmitted()
 	for _, at := range positions {
-		add(at, acknowledged, func() (statement.Report, error) { return o.spool.ReadSubmitted(at) })
+		add(at, acknowledged, func() (statement.Report, error) { return o.agentDir.ReadSubmitted(at) })
 	}
 	return all, errors.Join(err, unlisted)
 }

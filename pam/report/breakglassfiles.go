@@ -17,11 +17,11 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// EntryFiles locates the files that enter.sh writes for break-glass and console sessions, and sudo's recordings of
+// BreakglassFiles locates the files that enter.sh writes for break-glass and console sessions, and sudo's recordings of
 // custodians. The zero value has no files.
-type EntryFiles struct {
-	Spool      string // directory with one file per session, named by its number
-	Spare      string // fallback directory, used while the disk of Spool is full
+type BreakglassFiles struct {
+	Dir        string // directory with one file per session, named by its number
+	Spare      string // fallback directory, used while the disk of AgentDir is full
 	Recordings string
 	Cgroups    string // the cgroups in which break-glass sessions run
 
@@ -30,8 +30,8 @@ type EntryFiles struct {
 	Logs func(entry uint64, dirs []string, isOver bool)
 }
 
-// entry is the parsed file of one break-glass or console session.
-type entry struct {
+// breakglassSession is the parsed file of one break-glass or console session.
+type breakglassSession struct {
 	at            statement.Time
 	boot          string
 	process       string // pid and start time of the login
@@ -41,25 +41,25 @@ type entry struct {
 	items         []string // the items of its report
 }
 
-// entryEnd holds the fields that enter.sh wrote when a session ended.
-type entryEnd struct {
+// breakglassEnd holds the fields that enter.sh wrote when a session ended.
+type breakglassEnd struct {
 	at            statement.Time
 	lastRecording uint64 // the number of sudo's last recording
 }
 
-var errEmptyEntry = errors.New("its file is empty: the disk was full, or somebody erased it")
+var errEmptyBreakglass = errors.New("its file is empty: the disk was full, or somebody erased it")
 
-// readEntry reads a session's file. It returns fs.ErrNotExist if the file is missing.
-func (f EntryFiles) readEntry(number uint64) (entry, error) {
+// readBreakglassSession reads a session's file. It returns fs.ErrNotExist if the file is missing.
+func (f BreakglassFiles) readBreakglassSession(number uint64) (breakglassSession, error) {
 	text, err := f.read(strconv.FormatUint(number, 10))
 	if err != nil {
-		return entry{}, err
+		return breakglassSession{}, err
 	}
 	if text == "" {
-		return entry{}, errEmptyEntry
+		return breakglassSession{}, errEmptyBreakglass
 	}
 
-	var e entry
+	var e breakglassSession
 	for line := range strings.Lines(text) {
 		what, says, _ := strings.Cut(strings.TrimSpace(line), ": ")
 		switch what {
@@ -84,15 +84,15 @@ func (f EntryFiles) readEntry(number uint64) (entry, error) {
 			e.items = append(e.items, says)
 		}
 		if err != nil {
-			return entry{}, fmt.Errorf("%s: %w", what, err)
+			return breakglassSession{}, fmt.Errorf("%s: %w", what, err)
 		}
 	}
 	return e, nil
 }
 
-// read returns a file from Spool, or from Spare if it is missing or empty there. A full disk leaves empty files.
-func (f EntryFiles) read(name string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(f.Spool, name))
+// read returns a file from AgentDir, or from Spare if it is missing or empty there. A full disk leaves empty files.
+func (f BreakglassFiles) read(name string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(f.Dir, name))
 	if len(text) == 0 {
 		if spare, unread := os.ReadFile(filepath.Join(f.Spare, name)); unread == nil {
 			return string(spare), nil
@@ -101,12 +101,12 @@ func (f EntryFiles) read(name string) (string, error) {
 	return string(text), err
 }
 
-// saveSpare copies to Spool what is only in Spare, so that it outlasts a reboot.
-func (f EntryFiles) saveSpare() error {
+// saveSpare copies to AgentDir what is only in Spare, so that it outlasts a reboot.
+func (f BreakglassFiles) saveSpare() error {
 	files, _ := os.ReadDir(f.Spare) // it exists only once the disk has been full
 	for _, file := range files {
 		text, err := os.ReadFile(filepath.Join(f.Spare, file.Name()))
-		path := filepath.Join(f.Spool, file.Name())
+		path := filepath.Join(f.Dir, file.Name())
 		saved, unread := os.ReadFile(path)
 		isSaved := unread == nil && (len(saved) > 0 || len(text) == 0)
 		if file.Name() == "last" {
@@ -115,7 +115,7 @@ func (f EntryFiles) saveSpare() error {
 		if err != nil || isSaved || strings.HasPrefix(file.Name(), ".") {
 			continue
 		}
-		if err := errors.Join(os.MkdirAll(f.Spool, 0o700), atomicfile.Write(path, text, 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(f.Dir, 0o700), atomicfile.Write(path, text, 0o600)); err != nil {
 			return err
 		}
 	}
@@ -147,8 +147,8 @@ func custodianItem(text string) (string, error) {
 }
 
 // last returns the highest session number used so far, and whether a valid counter file exists.
-func (f EntryFiles) last() (last uint64, counted bool) {
-	for _, dir := range []string{f.Spool, f.Spare} {
+func (f BreakglassFiles) last() (last uint64, counted bool) {
+	for _, dir := range []string{f.Dir, f.Spare} {
 		if text, err := os.ReadFile(filepath.Join(dir, "last")); err == nil {
 			n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
 			last = max(last, n)
@@ -164,15 +164,15 @@ func (f EntryFiles) last() (last uint64, counted bool) {
 	return last, counted
 }
 
-// writeLast writes the last session number to Spool or, if that fails, to Spare. enter.sh continues counting from it.
-func (f EntryFiles) writeLast(last uint64, disk *storage.Waiter) error {
+// writeLast writes the last session number to AgentDir or, if that fails, to Spare. enter.sh continues counting from it.
+func (f BreakglassFiles) writeLast(last uint64, disk *storage.Waiter) error {
 	write := func(dir string) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
 		return atomicfile.WriteNoDirSync(filepath.Join(dir, "last"), fmt.Appendln(nil, last), 0o600)
 	}
-	err := disk.Do(func() error { return write(f.Spool) })
+	err := disk.Do(func() error { return write(f.Dir) })
 	if err == nil {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (f EntryFiles) writeLast(last uint64, disk *storage.Waiter) error {
 }
 
 // end reports whether a session has ended. Fields of left that enter.sh did not write are zero.
-func (f EntryFiles) end(number uint64, e entry, boot string) (left entryEnd, over bool) {
+func (f BreakglassFiles) end(number uint64, e breakglassSession, boot string) (left breakglassEnd, over bool) {
 	if text, err := f.read(fmt.Sprintf("%d.left", number)); err == nil {
 		for line := range strings.Lines(text) {
 			switch what, says, _ := strings.Cut(strings.TrimSpace(line), ": "); what {
@@ -222,10 +222,10 @@ type Drill struct {
 }
 
 // LastDrill returns the most recent drill in the session files.
-func (f EntryFiles) LastDrill() Drill {
+func (f BreakglassFiles) LastDrill() Drill {
 	last, _ := f.last()
 	for n := last; n > 0; n-- {
-		if e, err := f.readEntry(n); err == nil && e.service == drillService {
+		if e, err := f.readBreakglassSession(n); err == nil && e.service == drillService {
 			return Drill{At: e.at, Failed: slices.Clone(e.items)}
 		}
 	}

@@ -15,11 +15,11 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// entryFiles are files of the spool, by name.
-func entryFiles(t *testing.T, files map[string]string) EntryFiles {
+// breakglassFiles are files of the state directory, by name.
+func breakglassFiles(t *testing.T, files map[string]string) BreakglassFiles {
 	t.Helper()
 	dir := t.TempDir()
-	f := EntryFiles{Spool: dir + "/spool", Spare: dir + "/spare", Recordings: dir + "/recordings",
+	f := BreakglassFiles{Dir: dir + "/spool", Spare: dir + "/spare", Recordings: dir + "/recordings",
 		Cgroups: dir + "/cgroup"}
 	for name, text := range files {
 		path := filepath.Join(dir, name)
@@ -51,7 +51,7 @@ func TestLastTakesTheHighestNumberOfAnyFile(t *testing.T) {
 		"a counter that says nothing": {map[string]string{"spool/last": "", "spool/2": ""}, counted{2, false}},
 	} {
 		var got counted
-		got.Last, got.Known = entryFiles(t, c.files).last()
+		got.Last, got.Known = breakglassFiles(t, c.files).last()
 		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", sentence, got, c.want)
 		}
@@ -68,22 +68,22 @@ func TestEndFindsWhetherAnEntryIsOver(t *testing.T) {
 	alive := fmt.Sprint(own.PID, " ", own.Start)
 	for sentence, c := range map[string]struct {
 		files map[string]string
-		entry entry
-		left  entryEnd
+		entry breakglassSession
+		left  breakglassEnd
 		over  bool
 	}{
 		"the unit said so": {map[string]string{"spool/3.left": "at: 1000\nrecorded: 00000Z\n"},
-			entry{boot: "b", process: alive}, entryEnd{1000, 35}, true},
-		"its login runs": {nil, entry{boot: "b", process: alive}, entryEnd{}, false},
-		"another process has its pid": {nil, entry{boot: "b", process: fmt.Sprint(os.Getpid(), " 1")}, entryEnd{},
+			breakglassSession{boot: "b", process: alive}, breakglassEnd{1000, 35}, true},
+		"its login runs": {nil, breakglassSession{boot: "b", process: alive}, breakglassEnd{}, false},
+		"another process has its pid": {nil, breakglassSession{boot: "b", process: fmt.Sprint(os.Getpid(), " 1")}, breakglassEnd{},
 			true},
-		"the machine was booted since": {nil, entry{boot: "a", process: alive}, entryEnd{}, true},
+		"the machine was booted since": {nil, breakglassSession{boot: "a", process: alive}, breakglassEnd{}, true},
 		"what it left runs on": {map[string]string{"cgroup/" + unit: ""},
-			entry{boot: "b", process: "0 1"}, entryEnd{}, false},
+			breakglassSession{boot: "b", process: "0 1"}, breakglassEnd{}, false},
 		"so it does on a hybrid tree": {map[string]string{"cgroup/unified/" + unit: ""},
-			entry{boot: "b", process: "0 1"}, entryEnd{}, false},
+			breakglassSession{boot: "b", process: "0 1"}, breakglassEnd{}, false},
 	} {
-		if left, over := entryFiles(t, c.files).end(3, c.entry, "b"); left != c.left || over != c.over {
+		if left, over := breakglassFiles(t, c.files).end(3, c.entry, "b"); left != c.left || over != c.over {
 			t.Errorf("%s: over %v, %+v, want %v, %+v", sentence, over, left, c.over, c.left)
 		}
 	}
@@ -92,7 +92,7 @@ func TestEndFindsWhetherAnEntryIsOver(t *testing.T) {
 // A recording belongs to the session in which it began, whatever the clock was. Its hash is the one that `cat PATH/*
 // | sha256sum` prints. A missing recording is reported.
 func TestRecordingsListsThoseOfOneSession(t *testing.T) {
-	f := entryFiles(t, map[string]string{"recordings/seq": "000011\n", "recordings/00/00/0Z/log": "100:breakglass\n",
+	f := breakglassFiles(t, map[string]string{"recordings/seq": "000011\n", "recordings/00/00/0Z/log": "100:breakglass\n",
 		"recordings/00/00/10/log": "90:breakglass\n", "recordings/00/00/10/ttyin": "id\n"})
 	one := "recording: " + f.Recordings + "/00/00/10: " + statement.HashOf([]byte("90:breakglass\nid\n")).String()
 	if diff := cmp.Diff([]string{one}, f.recordings(35, 36)); diff != "" {
@@ -104,9 +104,9 @@ func TestRecordingsListsThoseOfOneSession(t *testing.T) {
 }
 
 func TestReadEntryRefusesDamagedFiles(t *testing.T) {
-	f := entryFiles(t, map[string]string{"spool/1": "at: soon\n", "spool/2": "at: 1\ncustodian: ssh-ed25519 AAAA c1\n"})
+	f := breakglassFiles(t, map[string]string{"spool/1": "at: soon\n", "spool/2": "at: 1\ncustodian: ssh-ed25519 AAAA c1\n"})
 	for number := range uint64(4) {
-		if _, err := f.readEntry(number); err == nil {
+		if _, err := f.readBreakglassSession(number); err == nil {
 			t.Errorf("%d is read", number)
 		}
 	}

@@ -79,7 +79,7 @@ func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 	}
 
 	if saved > 0 {
-		o.spool.Sync(storage.ReportDir)
+		o.agentDir.Sync(storage.ReportDir)
 		o.saved.Set()
 	}
 	return saved, err
@@ -102,13 +102,13 @@ func (o *outbox) skipNumber() {
 func (o *outbox) leaveGap() {
 	if !o.isGap {
 		o.isGap = true
-		o.spool.SkipSequence(1)
+		o.agentDir.SkipSequence(1)
 	}
 }
 
 // freeSlots drops the oldest reports that may be dropped. If there are none, it merges those of closed sessions.
 func (o *outbox) freeSlots() error {
-	names, err := o.spool.List(storage.ReportDir)
+	names, err := o.agentDir.List(storage.ReportDir)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (o *outbox) freeSlots() error {
 		if f := file(name); f.has(markKept) || f.has(markOvertaking) {
 			continue
 		}
-		o.spool.Discard(storage.ReportDir, name)
+		o.agentDir.Discard(storage.ReportDir, name)
 		gone = gone + 1
 		o.count = o.count - file(name).slots()
 	}
@@ -193,7 +193,7 @@ func (o *outbox) mergeClosedOf(c closedSessions) error {
 		return err
 	}
 	for _, name := range c.names {
-		o.spool.Discard(storage.ReportDir, name)
+		o.agentDir.Discard(storage.ReportDir, name)
 		o.count--
 	}
 	return nil

@@ -41,11 +41,11 @@ func newDiskHost(t *testing.T) *diskHost {
 		disk: mounttest.NewDisk(t, 4), run: mounttest.NewDisk(t, 12)}
 	h.enrol()
 	h.restart = func() {
-		files := h.openSpool()
+		files := h.openAgentDir()
 		enrolment, err := files.LoadEnrolment()
 		h.must(err)
-		h.Reporter, err = New(Config{Host: h, Identity: enrolment.Identity, Spool: files, Log: slog.New(slog.DiscardHandler),
-			RunDir: h.run.Dir, BootID: "boot", Entries: EntryFiles{Spool: h.disk.Dir + "/entries", Spare: h.run.Dir + "/entries"},
+		h.Reporter, err = New(Config{Host: h, Identity: enrolment.Identity, AgentDir: files, Log: slog.New(slog.DiscardHandler),
+			RunDir: h.run.Dir, BootID: "boot", BreakglassFiles: BreakglassFiles{Dir: h.disk.Dir + "/entries", Spare: h.run.Dir + "/entries"},
 			Clock: clock.Clock{Wall: time.Now, After: time.After, Boot: func() time.Duration { return time.Hour + h.later }}})
 		h.must(err)
 	}
@@ -60,15 +60,15 @@ func (h *diskHost) must(err error) {
 	}
 }
 
-func (h *diskHost) openSpool() *storage.Spool {
-	files, err := storage.NewSpool(h.disk.Dir+"/host", slog.New(slog.DiscardHandler), time.Now)
+func (h *diskHost) openAgentDir() *storage.AgentDir {
+	files, err := storage.NewAgentDir(h.disk.Dir+"/host", slog.New(slog.DiscardHandler), time.Now)
 	h.must(err)
 	return files
 }
 
 // enrol gives the host a new identity, which brokers accept and have no reports of.
 func (h *diskHost) enrol() {
-	files := h.openSpool()
+	files := h.openAgentDir()
 	if h.isRemoved {
 		h.must(files.Put(nil, storage.RemovalFile))
 	}
@@ -103,7 +103,7 @@ func (h *diskHost) sendEverything() {
 		if err := h.take(p); err != nil || !r.What.Entry() {
 			return err
 		}
-		return h.spool.PutSubmitted(storage.LogPosition{Index: uint64(h.files)}, p)
+		return h.agentDir.PutSubmitted(storage.LogPosition{Index: uint64(h.files)}, p)
 	}))
 }
 
@@ -221,7 +221,7 @@ func TestOnlyAStopThatMayLoseReportsLeavesAGap(t *testing.T) {
 		"a kill before the save":    {func(h *diskHost) { queue(h); h.restart() }, 3, false},
 		"a kill while /run is full": {func(h *diskHost) { queue(h); h.run.Fill(); queue(h); h.restart() }, 2, true},
 		"a power cut":               {func(h *diskHost) { queue(h); h.reboot() }, 2, true},
-		"a damaged file of numbers": {func(h *diskHost) { h.must(h.spool.Put([]byte("x"), "sequence")); h.restart() }, 2, true},
+		"a damaged file of numbers": {func(h *diskHost) { h.must(h.agentDir.Put([]byte("x"), "sequence")); h.restart() }, 2, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newDiskHost(t)
@@ -369,8 +369,8 @@ func (h *diskHost) enter(dir string, number int, at statement.Time) {
 func (h *diskHost) poll() {
 	ctx, stop := context.WithCancel(h.t.Context())
 	defer stop()
-	h.entries.Clock.After = func(time.Duration) <-chan time.Time { stop(); return nil }
-	h.entries.run(ctx)
+	h.breakglass.Clock.After = func(time.Duration) <-chan time.Time { stop(); return nil }
+	h.breakglass.run(ctx)
 }
 
 // wantEntries polls and sends until nothing is left to do, and compares the reports of entries that brokers have.
@@ -394,23 +394,23 @@ func TestAnIdleWatcherReportsNewSessions(t *testing.T) {
 		return
 	}
 	h := newDiskHost(t)
-	h.entries.EntriesWatch = new(filewatch.Watch)
-	files := h.entries.Entries
+	h.breakglass.BreakglassWatch = new(filewatch.Watch)
+	files := h.breakglass.BreakglassFiles
 	steps := []struct {
 		do      func()
 		reports int
 	}{
 		{func() {}, 0},
-		{func() { h.enter(files.Spool, 1, 1000) }, 2},
+		{func() { h.enter(files.Dir, 1, 1000) }, 2},
 		{func() { h.enter(files.Spare, 2, 2000) }, 4},
-		{func() { h.rules = 0; h.enter(files.Spool, 3, 3000) }, 4},
+		{func() { h.rules = 0; h.enter(files.Dir, 3, 3000) }, 4},
 		{func() { h.rules = feature.BreakglassReports }, 6}, // no file changes
 	}
 	const pollsPerStep = 6 // enough to become idle again
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	polls := 0
-	h.entries.Clock.After = func(time.Duration) <-chan time.Time {
+	h.breakglass.Clock.After = func(time.Duration) <-chan time.Time {
 		h.sendEverything()
 		polls++
 		if polls%pollsPerStep == 0 {
@@ -426,14 +426,14 @@ func TestAnIdleWatcherReportsNewSessions(t *testing.T) {
 		}
 		return time.After(0)
 	}
-	h.entries.run(ctx)
+	h.breakglass.run(ctx)
 }
 
 func TestASessionWithoutAGrantIsReportedOnceFromABadDisk(t *testing.T) {
 	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
 		h.poll()
 		fail()
-		h.enter(h.entries.Entries.Spare, 1, 1000)
+		h.enter(h.breakglass.BreakglassFiles.Spare, 1, 1000)
 		h.poll()
 		h.restart()
 		h.wantEntries("entered e-1 root", "left e-1 root")
@@ -451,12 +451,12 @@ func TestASessionIsReportedWhenARebootHasFreedItsNumber(t *testing.T) {
 	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
 		h.poll()
 		fail()
-		h.enter(h.entries.Entries.Spare, 1, 1000)
+		h.enter(h.breakglass.BreakglassFiles.Spare, 1, 1000)
 		h.wantEntries("entered e-1 root", "left e-1 root")
 		h.disk.Repair()
 		h.Close()
 		h.reboot()
-		h.enter(h.entries.Entries.Spool, 1, 2000)
+		h.enter(h.breakglass.BreakglassFiles.Dir, 1, 2000)
 		h.wantEntries("entered e-1 root", "left e-1 root", "entered e-1 root", "left e-1 root")
 	})
 }
@@ -465,20 +465,20 @@ func TestASessionIsReportedUntilABrokerAcknowledgesIt(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
-	enter := func(h *diskHost) { h.enter(h.entries.Entries.Spool, 2, 2000); h.poll() }
+	enter := func(h *diskHost) { h.enter(h.breakglass.BreakglassFiles.Dir, 2, 2000); h.poll() }
 	enrol := func(h *diskHost) { h.isRemoved = true; h.enrol(); h.restart() }
 	for name, lose := range map[string]func(*diskHost){
 		"the host was removed before": func(h *diskHost) { h.isRemoved = true; enter(h); enrol(h) },
 		"the host was removed later":  func(h *diskHost) { enter(h); enrol(h) },
 		"0.3.0 ran on the removed host": func(h *diskHost) {
 			h.isRemoved = true
-			h.enter(h.entries.Entries.Spool, 2, 2000)
-			h.must(h.spool.Put([]byte(`{"last":2,"open":[]}`), storage.EntriesFile))
+			h.enter(h.breakglass.BreakglassFiles.Dir, 2, 2000)
+			h.must(h.agentDir.Put([]byte(`{"last":2,"open":[]}`), storage.BreakglassFile))
 			h.poll()
 			enrol(h)
 		},
 		"a reboot lost the reports": func(h *diskHost) {
-			h.enter(h.entries.Entries.Spool, 2, 2000)
+			h.enter(h.breakglass.BreakglassFiles.Dir, 2, 2000)
 			h.disk.Fill()
 			h.poll()
 			h.disk.Repair()
@@ -494,7 +494,7 @@ func TestASessionIsReportedUntilABrokerAcknowledgesIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newDiskHost(t)
-			h.enter(h.entries.Entries.Spool, 1, 1000)
+			h.enter(h.breakglass.BreakglassFiles.Dir, 1, 1000)
 			h.wantEntries("entered e-1 root", "left e-1 root")
 			h.taken = nil
 			lose(h)
@@ -511,9 +511,9 @@ func TestASessionThatARebootLostStillReachesAReview(t *testing.T) {
 	h := newDiskHost(t)
 	h.poll()
 	h.disk.Fill()
-	h.enter(h.entries.Entries.Spare, 1, 1000)
-	h.must(os.WriteFile(h.entries.Entries.Spool+"/1", nil, 0o600))
-	if start, _ := h.entries.startReport(1); start.Account != "root" {
+	h.enter(h.breakglass.BreakglassFiles.Spare, 1, 1000)
+	h.must(os.WriteFile(h.breakglass.BreakglassFiles.Dir+"/1", nil, 0o600))
+	if start, _ := h.breakglass.startReport(1); start.Account != "root" {
 		t.Errorf("before the reboot: %+v", start)
 	}
 	h.reboot()

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The spool's directory can hold files of any name.
+// The state directory's directory can hold files of any name.
 func FuzzReportFileName(f *testing.F) {
 	for _, seed := range []string{"0000000000000007-urgent-end.json", "0000000000000008-kept-batch12.json", "7", "-batch"} {
 		f.Add(seed)

@@ -224,13 +224,13 @@ const nobody = ^uint32(0)
 // unknown.
 func (w *residueWatcher) load() {
 	idle := w.takeIdle()
-	names, err := w.Spool.List(storage.PrivilegesDir)
+	names, err := w.AgentDir.List(storage.PrivilegesDir)
 	if err != nil {
 		w.Log.Error("cannot list the saved privilege scans; changes left behind by active grants are not reported", "error", err)
 	}
 	for _, name := range names {
 		stem, isBase := strings.CutSuffix(name, ".base")
-		data, err := w.Spool.Read(storage.PrivilegesDir, name)
+		data, err := w.AgentDir.Read(storage.PrivilegesDir, name)
 		switch {
 		case err != nil:
 		case name == "last":
@@ -257,7 +257,7 @@ func (w *residueWatcher) load() {
 			}
 		}
 	}
-	w.standing = loadStanding(w.Spool)
+	w.standing = loadStanding(w.AgentDir)
 }
 
 // run scans whenever one is due, until ctx ends.
@@ -371,7 +371,7 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	delete(w.dirty, stem)
 	w.mu.Unlock()
 	w.escapes.forget(stem)
-	w.Spool.Discard(storage.PrivilegesDir, string(stem)+".base")
+	w.AgentDir.Discard(storage.PrivilegesDir, string(stem)+".base")
 }
 
 // put queues a report of changes left behind, and returns the report's items.
@@ -451,27 +451,27 @@ func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error
 	}
 
 	now := snapshotRef{Hash: statement.HashOf(states).String(), At: p.At, Enforcing: found.Enforcing}
-	if !w.Spool.Has(storage.PrivilegesDir, now.Hash+".print") {
-		if err := w.Spool.PutJSON(p, storage.PrivilegesDir, now.Hash+".print"); err != nil {
+	if !w.AgentDir.Has(storage.PrivilegesDir, now.Hash+".print") {
+		if err := w.AgentDir.PutJSON(p, storage.PrivilegesDir, now.Hash+".print"); err != nil {
 			return snapshotRef{}, err
 		}
 	}
-	return now, w.Spool.PutJSON(now, storage.PrivilegesDir, "last")
+	return now, w.AgentDir.PutJSON(now, storage.PrivilegesDir, "last")
 }
 
 func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err error) {
 	if l.Hash == "" {
 		return p, errors.New("there was no scan")
 	}
-	err = w.Spool.ReadJSON(&p, storage.PrivilegesDir, l.Hash+".print")
+	err = w.AgentDir.ReadJSON(&p, storage.PrivilegesDir, l.Hash+".print")
 	p.At = l.At // equal snapshots share a file
 	return p, err
 }
 
 // LastSnapshot returns the newest scan saved in a state directory, or the zero value.
-func LastSnapshot(spoolDir string) privileges.Snapshot {
+func LastSnapshot(agentDirPath string) privileges.Snapshot {
 	read := func(name string, into any) bool {
-		data, err := os.ReadFile(filepath.Join(spoolDir, storage.PrivilegesDir, name))
+		data, err := os.ReadFile(filepath.Join(agentDirPath, storage.PrivilegesDir, name))
 		return err == nil && statement.DecodeStrict(data, into) == nil
 	}
 	var last snapshotRef
@@ -494,8 +494,8 @@ func (w *residueWatcher) saveBaselines() {
 
 	for stem, b := range changed {
 		if data, err := json.Marshal(b); err == nil {
-			w.Spool.Keep(data, storage.PrivilegesDir, string(stem)+".base")
-			w.Spool.Sync(storage.PrivilegesDir)
+			w.AgentDir.Keep(data, storage.PrivilegesDir, string(stem)+".base")
+			w.AgentDir.Sync(storage.PrivilegesDir)
 		} else {
 			w.Log.Error("cannot save a grant's baseline scan; after a restart, changes it leaves behind are not reported", "grant", stem.Grant(), "error", err)
 		}
@@ -512,10 +512,10 @@ func (w *residueWatcher) removeUnusedSnapshots() {
 	}
 	w.mu.Unlock()
 
-	names, err := w.Spool.List(storage.PrivilegesDir)
+	names, err := w.AgentDir.List(storage.PrivilegesDir)
 	for _, name := range names {
 		if print, is := strings.CutSuffix(name, ".print"); is && !used[print] {
-			w.Spool.Discard(storage.PrivilegesDir, name)
+			w.AgentDir.Discard(storage.PrivilegesDir, name)
 		}
 	}
 	if err != nil {

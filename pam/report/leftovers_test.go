@@ -96,7 +96,7 @@ func (h *fileMachine) openGrant(a *reportingHost, role statement.RoleName, lengt
 
 func (h *fileMachine) revoke(a *reportingHost, stem broker.Stem) {
 	h.T.Helper()
-	if err := h.Spool().PutTombstone(h.requests[stem], storage.Tombstone{How: "revoke", At: a.clock.Now()}); err != nil {
+	if err := h.AgentDir().PutTombstone(h.requests[stem], storage.Tombstone{How: "revoke", At: a.clock.Now()}); err != nil {
 		h.T.Fatal(err)
 	}
 	h.waitClosed(a, stem)
@@ -199,7 +199,7 @@ func TestResidueIsReportedAfterARestart(t *testing.T) {
 				"planted: /etc/sudoers.d/aa: sudo rules") {
 				t.Errorf("filed: %s", got)
 			}
-			if names, err := a.spool.List(storage.PrivilegesDir); err != nil || len(names) != 2 {
+			if names, err := a.agentDir.List(storage.PrivilegesDir); err != nil || len(names) != 2 {
 				t.Errorf("left in the spool: %v, %v", names, err)
 			}
 		})
@@ -229,7 +229,7 @@ func TestUnreadablePrivilegesAreReportedAsUnknown(t *testing.T) {
 func TestStandingPrivilegesAreReportedOnChangeAndDaily(t *testing.T) {
 	h := newFileMachine(t)
 	countReports := func(a *reportingHost) int {
-		names, err := a.spool.List(storage.ReportDir)
+		names, err := a.agentDir.List(storage.ReportDir)
 		if err != nil {
 			t.Fatal(err)
 		}

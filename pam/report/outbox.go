@@ -27,11 +27,11 @@ const (
 // outbox numbers each report, signs it with the host's identity key, and keeps it on disk until a broker has accepted
 // it. Reports first wait in a bounded queue in memory, and are signed and saved together.
 type outbox struct {
-	host   Host
-	signer ssh.Signer
-	spool  *storage.Spool
-	clock  clock.Clock
-	log    *slog.Logger
+	host     Host
+	signer   ssh.Signer
+	agentDir *storage.AgentDir
+	clock    clock.Clock
+	log      *slog.Logger
 
 	maxQueued  int // limit on unsigned reports; 50% higher for the kinds that isKept selects
 	maxWaiting int // slots for reports that wait for a broker; see capacity.go
@@ -53,7 +53,7 @@ type outbox struct {
 	inherited []*queue
 	isSaving  bool // a Flush has taken queues, and has not saved them all
 
-	filesMu sync.Mutex // guards the spool's directory of reports, their numbers, and the fields below
+	filesMu sync.Mutex // guards the state directory's directory of reports, their numbers, and the fields below
 	count   int        // slots that the files in that directory take
 	isFull  bool       // the full queue has been logged already
 	isGap   bool       // the last number that was used has no report
@@ -72,26 +72,26 @@ func newOutbox(c Config) (*outbox, error) {
 		return nil, fmt.Errorf("cannot sign with this host's identity key: %w", err)
 	}
 	if c.RunDir != "" {
-		if err := c.Spool.BeginReports(c.RunDir); err != nil {
+		if err := c.AgentDir.BeginReports(c.RunDir); err != nil {
 			return nil, err
 		}
 	}
 
-	names, err := c.Spool.List(storage.ReportDir)
+	names, err := c.AgentDir.List(storage.ReportDir)
 	if err != nil {
 		return nil, err
 	}
 
 	o := &outbox{
-		host: c.Host, signer: signer, spool: c.Spool, clock: c.Clock, log: c.Log,
+		host: c.Host, signer: signer, agentDir: c.AgentDir, clock: c.Clock, log: c.Log,
 		maxQueued: 32768, maxWaiting: 8192, maxRefused: 1024,
 		logged: clock.NewThrottle(c.Clock), refusals: refusalLimiter{clock: c.Clock, same: clock.NewThrottle(c.Clock)},
 		queued: clock.NewEvent(), saveNow: clock.NewEvent(),
-		saved: clock.NewEvent(), count: slotsOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
+		saved: clock.NewEvent(), count: slotsOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.AgentDir),
 	}
 	o.unused.Store(o.sums.Unused)
 
-	o.inherited = inheritQueues(c.Spool)
+	o.inherited = inheritQueues(c.AgentDir)
 	if len(o.inherited) > 0 { // saving them here would delay the start on a slow disk
 		o.queued.Set()
 		o.saveNow.Set()
@@ -107,7 +107,7 @@ func (o *outbox) Put(report statement.Report) {
 
 	o.queueMu.Lock()
 	if o.queue == nil {
-		o.queue = &queue{copy: o.spool.NewQueueCopy()}
+		o.queue = &queue{copy: o.agentDir.NewQueueCopy()}
 	}
 	if n := len(o.queue.reports); n < o.maxQueued || (isKept(report.What) && n < o.maxQueued*3/2) {
 		o.queue.add(report, o.clock.Now())
@@ -141,7 +141,7 @@ func (o *outbox) saveBatches(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-o.clock.Tick(pollPause):
-			o.spool.Retry()
+			o.agentDir.Retry()
 		case <-o.queued:
 			select {
 			case <-ctx.Done():
@@ -177,17 +177,17 @@ func (o *outbox) Flush() {
 		q.copy.Remove()
 	}
 
-	o.spool.Sync(storage.ReportDir)
+	o.agentDir.Sync(storage.ReportDir)
 	o.queueMu.Lock()
 	o.isSaving = false
 	o.queueMu.Unlock()
 	o.saved.Set()
 }
 
-// saveQueue signs the reports of a queue and writes them into the spool.
+// saveQueue signs the reports of a queue and writes them into the state directory.
 func (o *outbox) saveQueue(q *queue) {
 	noteNumber := func(g group) {
-		line := queueLine{Number: o.spool.LastSequence() + 1}
+		line := queueLine{Number: o.agentDir.LastSequence() + 1}
 		for _, i := range g.indexes {
 			line.Positions = append(line.Positions, q.positions[i])
 		}
@@ -250,7 +250,7 @@ func (o *outbox) writeSingle(report statement.Report, coming int) error {
 // completed returns the report with every field that signing needs filled in, except the sequence number.
 func (o *outbox) completed(report statement.Report) (_ statement.Report, err error) {
 	report.Head, err = o.host.NewHead(statement.KindReport, reportLife)
-	report.Log, report.Epoch = o.host.SeenRecord()
+	report.Log, report.Epoch = o.host.SeenAuditLog()
 	return tidied(report, report.Created), err
 }
 
@@ -267,9 +267,9 @@ func tidied(report statement.Report, now statement.Time) statement.Report {
 // write numbers, signs and saves a report, adding mark to its file name. coming is the number of reports about to be
 // written, including this one. The caller holds filesMu.
 func (o *outbox) write(report statement.Report, coming int, mark string) error {
-	report.Sequence = o.spool.NextSequence(coming)
+	report.Sequence = o.agentDir.NextSequence(coming)
 	o.isGap = true
-	defer o.spool.NoteUsed()
+	defer o.agentDir.NoteUsed()
 	name := fileOf(report).with(mark)
 	if err := o.writeSigned(name, report); err != nil {
 		return err
@@ -291,13 +291,13 @@ func (o *outbox) writeSigned(name file, report statement.Report) error {
 	if err != nil {
 		return err
 	}
-	o.spool.Keep(data, storage.ReportDir, string(name))
+	o.agentDir.Keep(data, storage.ReportDir, string(name))
 	return nil
 }
 
-// read reads a report of this host from the spool.
+// read reads a report of this host from the state directory.
 func (o *outbox) read(name string) (statement.Report, error) {
-	proof, err := o.spool.ReadProof(storage.ReportDir, name)
+	proof, err := o.agentDir.ReadProof(storage.ReportDir, name)
 	if err != nil {
 		return statement.Report{}, err
 	}

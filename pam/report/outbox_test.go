@@ -24,7 +24,7 @@ const someGrant = "g-aaaaaaaaaaaaaaaaaaaaaaaaaa"
 // waitingReports lists the reports in a spool as number, kind and session.
 func waitingReports(t *testing.T, a *reportingHost) []string {
 	t.Helper()
-	names, err := a.spool.List(storage.ReportDir)
+	names, err := a.agentDir.List(storage.ReportDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestClosedSessionsAreFoldedIntoOneReport(t *testing.T) {
 	for n := range 95 {
 		a.save(newReport(statement.SessionClosed, n+2))
 	}
-	names, err := a.spool.List(storage.ReportDir)
+	names, err := a.agentDir.List(storage.ReportDir)
 	if err != nil || len(names) > 10 {
 		t.Fatalf("%d wait, %v", len(names), err)
 	}
@@ -129,7 +129,7 @@ func TestClosedSessionsAreReportedWhenTheQueueIsFull(t *testing.T) {
 	}
 }
 
-// Reports wait in the spool while no broker takes them, up to a bound; what is dropped leaves a gap in the numbers.
+// Reports wait in the state directory while no broker takes them, up to a bound; what is dropped leaves a gap in the numbers.
 func TestWaitingReportsAreBounded(t *testing.T) {
 	a := newReportingHost(t)
 	m := a.Machine
@@ -164,7 +164,7 @@ func TestAnyReasonIsReported(t *testing.T) {
 		a.Refused("sudo", "alice", "", why)
 	}
 	a.Flush()
-	if names, err := a.spool.List(storage.ReportDir); len(names) != 3 {
+	if names, err := a.agentDir.List(storage.ReportDir); len(names) != 3 {
 		t.Errorf("reports: %v, %v", names, err)
 	}
 }
@@ -178,7 +178,7 @@ func TestRefusedReportsAreLimited(t *testing.T) {
 	err := a.sendAll(t.Context(), func(context.Context, statement.Proof) error {
 		return broker.Refusef(broker.Denied, "", "no")
 	})
-	if aside, _ := a.spool.List(storage.AsideDir); err != nil || len(aside) != 2 || a.Stats().Waiting != 0 {
+	if aside, _ := a.agentDir.List(storage.AsideDir); err != nil || len(aside) != 2 || a.Stats().Waiting != 0 {
 		t.Errorf("%d refused reports are on disk, %d wait: %v", len(aside), a.Stats().Waiting, err)
 	}
 }

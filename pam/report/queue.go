@@ -54,9 +54,9 @@ func (q *queue) note(line queueLine) {
 }
 
 // inheritQueues returns what earlier agents queued and did not save, oldest first. Call it before any number is used.
-func inheritQueues(spool *storage.Spool) (queues []*queue) {
-	for _, c := range spool.QueueCopies() {
-		q, unused := parseQueue(c.Read(), spool.LastSequence())
+func inheritQueues(agentDir *storage.AgentDir) (queues []*queue) {
+	for _, c := range agentDir.QueueCopies() {
+		q, unused := parseQueue(c.Read(), agentDir.LastSequence())
 		q.copy = c
 		for _, number := range unused { // clear the number's positions, because another report may get it
 			q.note(queueLine{Number: number})

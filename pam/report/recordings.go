@@ -22,7 +22,7 @@ func recordingNumber(text string) (uint64, error) {
 
 // recordingDirs returns the directories of sudo's recordings with numbers in (after, last]. If last is 0, there is no
 // upper limit.
-func (f EntryFiles) recordingDirs(after, last uint64) (dirs []string, err error) {
+func (f BreakglassFiles) recordingDirs(after, last uint64) (dirs []string, err error) {
 	err = filepath.WalkDir(f.Recordings, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || d.Name() != "log" {
 			return err
@@ -39,7 +39,7 @@ func (f EntryFiles) recordingDirs(after, last uint64) (dirs []string, err error)
 
 // recordings returns a report item for each of sudo's recordings with a number in (after, last]. If last is 0, the
 // range ends at the newest. A recording is a directory, and its hash is the one that `cat PATH/* | sha256sum` prints.
-func (f EntryFiles) recordings(after, last uint64) []string {
+func (f BreakglassFiles) recordings(after, last uint64) []string {
 	if last == 0 {
 		text, _ := os.ReadFile(filepath.Join(f.Recordings, "seq"))
 		last, _ = recordingNumber(string(text))

@@ -23,8 +23,8 @@ import (
 type Host interface {
 	// NewHead returns the header for a new signed message from this host.
 	NewHead(kind statement.Kind, life statement.Seconds) (statement.Head, error)
-	// SeenRecord returns the newest audit log head that this host has verified, and the newest epoch that it knows.
-	SeenRecord() (statement.LogHead, uint64)
+	// SeenAuditLog returns the newest audit log head that this host has verified, and the newest epoch that it knows.
+	SeenAuditLog() (statement.LogHead, uint64)
 	// IsRemoved reports whether an operator removed the host: then no broker accepts its reports.
 	IsRemoved() bool
 	// AccountOf returns the own account of a grant's holder; "" for a grant that is not known.
@@ -54,7 +54,7 @@ type Agent interface {
 type Config struct {
 	Host     Host
 	Identity crypto.Signer
-	Spool    *storage.Spool
+	AgentDir *storage.AgentDir
 	Clock    clock.Clock
 	Log      *slog.Logger
 
@@ -64,9 +64,9 @@ type Config struct {
 
 	SudoLog string // the file to which sudo logs what runs under grants
 
-	Entries      EntryFiles
-	EntriesWatch *filewatch.Watch // nil: Entries are read at every poll
-	BootID       string
+	BreakglassFiles BreakglassFiles
+	BreakglassWatch *filewatch.Watch // nil: Entries are read at every poll
+	BootID          string
 	// RefusedCustodians returns the logins to breakglass that sshd refused since the last call.
 	RefusedCustodians func(ctx context.Context) ([]string, error)
 
@@ -80,21 +80,21 @@ type Config struct {
 // for a disk or a broker.
 type Reporter struct {
 	*outbox
-	sudoRuns *sudoRuns
-	entries  *entryWatcher
-	residue  *residueWatcher
+	sudoRuns   *sudoRuns
+	breakglass *breakglassWatcher
+	residue    *residueWatcher
 
 	sessionCount, refusalCount atomic.Uint64 // since the agent started
 }
 
-// New makes a reporter. It takes over what an earlier agent left in the spool.
+// New makes a reporter. It takes over what an earlier agent left in the state directory.
 func New(c Config) (*Reporter, error) {
 	out, err := newOutbox(c)
 	if err != nil {
 		return nil, err
 	}
 	r := &Reporter{outbox: out, sudoRuns: newSudoRuns(c, out), residue: newResidueWatcher(c, out)}
-	r.entries = &entryWatcher{Config: c, out: out, refused: r.Refused, putAt: map[entryPart]time.Duration{}}
+	r.breakglass = &breakglassWatcher{Config: c, out: out, refused: r.Refused, putAt: map[breakglassPart]time.Duration{}}
 	return r, nil
 }
 
@@ -113,18 +113,18 @@ func (r *Reporter) Run(ctx context.Context, a Agent) {
 // Close saves what is left, and tells the next agent that nothing is lost. Call it when nothing reports any more.
 func (r *Reporter) Close() {
 	r.Flush()
-	r.spool.EndReports()
+	r.agentDir.EndReports()
 }
 
 // Watch reports break-glass and console sessions, changes left behind by grants, and standing privileges until ctx
 // ends. It may take a while to return, because it waits for the programs that it has started.
 func (r *Reporter) Watch(ctx context.Context, a Agent) {
-	r.entries.agent = a
+	r.breakglass.agent = a
 	r.residue.agent = a
 	r.residue.escapes.agent = a
 
 	var tasks sync.WaitGroup
-	tasks.Go(func() { r.entries.run(ctx) })
+	tasks.Go(func() { r.breakglass.run(ctx) })
 	if r.residue.Scan != nil {
 		tasks.Go(func() { r.residue.run(ctx) })
 		tasks.Go(func() { r.residue.escapes.run(ctx) })

@@ -24,9 +24,9 @@ func newReportingHost(t *testing.T) *reportingHost {
 	return startReporter(hosttest.NewMachine(t, brokertest.New(t, nil)), Config{})
 }
 
-// save writes reports into the spool, past the queue.
+// save writes reports into the state directory, past the queue.
 func (o *outbox) save(reports ...statement.Report) {
-	q := &queue{copy: o.spool.NewQueueCopy()}
+	q := &queue{copy: o.agentDir.NewQueueCopy()}
 	for _, r := range reports {
 		q.add(r, o.clock.Now())
 	}
@@ -38,10 +38,10 @@ func (o *outbox) save(reports ...statement.Report) {
 func startReporter(m *hosttest.Machine, c Config) *reportingHost {
 	m.T.Helper()
 	h := &reportingHost{Machine: m}
-	h.agent = agenttest.New(m, func(l *ledger.Ledger, files *storage.Spool) (_ agenttest.Reporter, err error) {
+	h.agent = agenttest.New(m, func(l *ledger.Ledger, files *storage.AgentDir) (_ agenttest.Reporter, err error) {
 		c.Host = l
 		c.Identity = l.Enrolment().Identity
-		c.Spool = files
+		c.AgentDir = files
 		c.Clock = m.Clock.Clock()
 		c.Log = m.Log.Logger()
 		c.BootID = m.BootID
@@ -50,7 +50,7 @@ func startReporter(m *hosttest.Machine, c Config) *reportingHost {
 		h.Reporter, err = New(c)
 		return h.Reporter, err
 	})
-	h.sudoRuns.agent, h.entries.agent, h.residue.agent, h.residue.escapes.agent = h.agent, h.agent, h.agent, h.agent
+	h.sudoRuns.agent, h.breakglass.agent, h.residue.agent, h.residue.escapes.agent = h.agent, h.agent, h.agent, h.agent
 	h.residue.escapes.proc = m.T.TempDir() // or it would report the sudo commands of other packages' tests
 	return h
 }

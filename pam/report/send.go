@@ -96,7 +96,7 @@ func (f file) isPlaceholder() bool { return f.has(markPlaceholder) }
 
 func (f file) partMark() string { return fmt.Sprintf("%s%016d", markPart, f.number()) }
 
-// slots returns how many slots of the spool a file takes.
+// slots returns how many slots of the state directory a file takes.
 func (f file) slots() int {
 	slots := 1
 	if _, rest, isBatch := strings.Cut(string(f), markBatch); isBatch {
@@ -132,15 +132,15 @@ func (o *outbox) nextNumber(l listing) uint64 {
 // of earlier agents, and those that were lost or refused.
 func (o *outbox) LastNumber() uint64 {
 	unused := o.unused.Load() // read this first, or summarising a report meanwhile could make the result too low
-	return max(o.spool.CachedSequence(), unused) - unused
+	return max(o.agentDir.CachedSequence(), unused) - unused
 }
 
 func (o *outbox) list() (listing, error) {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
 	o.urgentSaved.Store(false)
-	names, err := o.spool.List(storage.ReportDir)
-	l := listing{last: o.spool.LastSequence()}
+	names, err := o.agentDir.List(storage.ReportDir)
+	l := listing{last: o.agentDir.LastSequence()}
 	for _, name := range names {
 		l.files = append(l.files, file(name))
 		if file(name).isPlaceholder() {
@@ -191,7 +191,7 @@ const (
 	maxSendPause   = 10 * time.Second
 )
 
-// Send submits the reports in the spool to a broker, and each new one, until ctx ends. One goroutine calls it at a
+// Send submits the reports in the state directory to a broker, and each new one, until ctx ends. One goroutine calls it at a
 // time.
 func (o *outbox) Send(ctx context.Context, submit func(context.Context, statement.Proof) error) {
 	pauses := backoff.Pauses{First: firstSendPause, Max: maxSendPause}
@@ -224,7 +224,7 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 	}
 }
 
-// sendAll submits every report in the spool: the urgent ones first, and each kind in order. It sets aside a report that
+// sendAll submits every report in the state directory: the urgent ones first, and each kind in order. It sets aside a report that
 // the broker refuses, and stops at one that the broker cannot take now.
 func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	l, err := o.list()
@@ -325,13 +325,13 @@ func (o *outbox) renumber(refused error) error {
 	skip := uint64(storage.UnknownNumbers)
 	if o.renumbered > 0 {
 		// The snapshot is old, or was restored before. The time in milliseconds grows faster than any host's numbers.
-		last := o.spool.LastSequence()
+		last := o.agentDir.LastSequence()
 		skip = max(last+skip, uint64(o.clock.Wall().UnixMilli())) - last
 	}
 	o.renumbered++
-	o.spool.SkipSequence(skip)
+	o.agentDir.SkipSequence(skip)
 
-	names, err := o.spool.List(storage.ReportDir)
+	names, err := o.agentDir.List(storage.ReportDir)
 	for _, name := range slices.Backward(names) { // so that an interruption keeps their order
 		if f := file(name); f.number() > 0 && err == nil {
 			err = o.renameLocked(f, f.numbered(f.number()+skip))
@@ -387,7 +387,7 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 		return statement.Proof{}, err
 	}
 	if report.Sequence == number && !name.has(markOvertaking) {
-		return o.spool.ReadProof(storage.ReportDir, string(name))
+		return o.agentDir.ReadProof(storage.ReportDir, string(name))
 	}
 
 	report.Sequence = number
@@ -408,7 +408,7 @@ func (o *outbox) rename(from, to file) error {
 }
 
 func (o *outbox) renameLocked(from, to file) error {
-	err := o.spool.Rename(storage.ReportDir, string(from), string(to))
+	err := o.agentDir.Rename(storage.ReportDir, string(from), string(to))
 	if errors.Is(err, fs.ErrNotExist) {
 		return errChanged
 	}
@@ -418,16 +418,16 @@ func (o *outbox) renameLocked(from, to file) error {
 func (o *outbox) removeFile(name file) {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
-	o.spool.Discard(storage.ReportDir, string(name))
+	o.agentDir.Discard(storage.ReportDir, string(name))
 	o.count = max(0, o.count-name.slots())
 }
 
 // setAside saves a report that a broker refused, up to maxRefused.
 func (o *outbox) setAside(name file, refused error) {
 	o.filesMu.Lock()
-	aside, err := o.spool.List(storage.AsideDir)
-	if err == nil && len(aside) < o.maxRefused && o.spool.Has(storage.ReportDir, string(name)) {
-		o.spool.SetAside(refused, storage.ReportDir, string(name))
+	aside, err := o.agentDir.List(storage.AsideDir)
+	if err == nil && len(aside) < o.maxRefused && o.agentDir.Has(storage.ReportDir, string(name)) {
+		o.agentDir.SetAside(refused, storage.ReportDir, string(name))
 	}
 	o.filesMu.Unlock()
 	o.removeFile(name)

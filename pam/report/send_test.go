@@ -51,7 +51,7 @@ func (h *testHost) NewHead(kind statement.Kind, _ statement.Seconds) (statement.
 	return head, errors.Join(err, h.noRandom)
 }
 
-func (h *testHost) SeenRecord() (statement.LogHead, uint64) { return statement.LogHead{}, 0 }
+func (h *testHost) SeenAuditLog() (statement.LogHead, uint64) { return statement.LogHead{}, 0 }
 
 func (h *testHost) IsRemoved() bool { return false }
 
@@ -71,9 +71,9 @@ func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 	log := slog.New(slog.DiscardHandler)
 	identity, _ := brokertest.PrivateKey(t)
 	h.restart = func() {
-		files, err := storage.NewSpool(dir, log, time.Now)
+		files, err := storage.NewAgentDir(dir, log, time.Now)
 		if err == nil {
-			h.Reporter, err = New(Config{Host: h, Identity: identity, Spool: files, Log: log,
+			h.Reporter, err = New(Config{Host: h, Identity: identity, AgentDir: files, Log: log,
 				Clock: clock.Clock{Wall: func() time.Time { return time.Now().Add(h.later) }, After: time.After, Boot: func() time.Duration { return time.Hour }}})
 		}
 		if err != nil {
@@ -262,7 +262,7 @@ func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
 	h.add(statement.GrantEnded, 2)
 	h.send(3, false)
 	for _, name := range []string{"0000000000000002.json", "0000000000000020.json"} {
-		if err := os.Remove(h.spool.Path(storage.ReportDir, name)); err != nil {
+		if err := os.Remove(h.agentDir.Path(storage.ReportDir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}

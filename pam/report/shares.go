@@ -38,7 +38,7 @@ func (o *outbox) checkShare(report statement.Report) error {
 			return nil
 		}
 		used.closed = 0
-		names, err := o.spool.List(storage.ReportDir)
+		names, err := o.agentDir.List(storage.ReportDir)
 		if err == nil {
 			err = o.mergeClosed(names)
 		}

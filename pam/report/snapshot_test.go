@@ -18,10 +18,10 @@ func TestAHostThatKeepsReturningToOneSnapshotLosesNoNewReport(t *testing.T) {
 	h := newDiskHost(t)
 	h.Close()
 	snapshot := t.TempDir()
-	h.must(os.CopyFS(snapshot, os.DirFS(h.spool.Path())))
+	h.must(os.CopyFS(snapshot, os.DirFS(h.agentDir.Path())))
 	for day := 1; day <= 5; day++ {
-		h.must(os.RemoveAll(h.spool.Path()))
-		h.must(os.CopyFS(h.spool.Path(), os.DirFS(snapshot)))
+		h.must(os.RemoveAll(h.agentDir.Path()))
+		h.must(os.CopyFS(h.agentDir.Path(), os.DirFS(snapshot)))
 		h.reboot()
 		h.outbox.clock.Wall = func() time.Time { return time.Now().AddDate(0, 0, day) }
 		h.add(statement.SessionOpened, 2)

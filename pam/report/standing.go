@@ -16,7 +16,7 @@ type reportedPrivileges struct {
 	Since    map[string]statement.Time `json:"since"`
 }
 
-func loadStanding(s *storage.Spool) (last reportedPrivileges) {
+func loadStanding(s *storage.AgentDir) (last reportedPrivileges) {
 	err := s.ReadJSON(&last, storage.StandingPrivilegesFile)
 	if err != nil || last.Since == nil {
 		return reportedPrivileges{Since: map[string]statement.Time{}} // everything is reported again
@@ -62,7 +62,7 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 	w.Log.Info("reported the standing privileges", "items", len(items))
 
 	w.standing = reportedPrivileges{Reported: texts, At: now, Since: since}
-	if err := w.Spool.PutJSON(w.standing, storage.StandingPrivilegesFile); err != nil {
+	if err := w.AgentDir.PutJSON(w.standing, storage.StandingPrivilegesFile); err != nil {
 		w.Log.Error("cannot save the reported standing privileges; they are reported again after a restart", "error", err)
 	}
 }

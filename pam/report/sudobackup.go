@@ -10,7 +10,7 @@ import (
 )
 
 // sudo's log is in /run, so that sudo never waits for a disk. Its lines wait there for some seconds before they are
-// reported. Each poll saves them in the spool, so that a power cut does not lose them.
+// reported. Each poll saves them in the state directory, so that a power cut does not lose them.
 
 // maxBackup is how many bytes of the log are saved, enough for a few hundred runs. The loss of any more is visible,
 // because every power cut leaves a gap in the sequence numbers.
@@ -23,10 +23,10 @@ func (r *sudoRuns) backUp() {
 	switch {
 	case bytes.Equal(text, r.backup):
 	case len(text) == 0:
-		r.out.spool.Discard(storage.SudoBackupFile)
+		r.out.agentDir.Discard(storage.SudoBackupFile)
 	default:
-		r.out.spool.Keep(text, storage.SudoBackupFile)
-		r.out.spool.Sync("")
+		r.out.agentDir.Keep(text, storage.SudoBackupFile)
+		r.out.agentDir.Sync("")
 	}
 	r.backup = text
 }
@@ -34,7 +34,7 @@ func (r *sudoRuns) backUp() {
 // restore puts the saved lines back, unless the log still has them because there was no reboot.
 func (r *sudoRuns) restore() {
 	var err error
-	if r.backup, err = r.out.spool.Read(storage.SudoBackupFile); err == nil && r.file.IsEmpty() {
+	if r.backup, err = r.out.agentDir.Read(storage.SudoBackupFile); err == nil && r.file.IsEmpty() {
 		err = r.file.Restore(r.backup)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -26,7 +26,7 @@ func TestSudoRunsAreReportedOnceAfterAPowerCutOrAKill(t *testing.T) {
 					_ = os.Remove(log.Path)
 					_ = os.Remove(log.Taken)
 				}
-				a.sudoRuns = newSudoRuns(a.entries.Config, a.outbox)
+				a.sudoRuns = newSudoRuns(a.breakglass.Config, a.outbox)
 				a.sudoRuns.agent = a.agent
 				a.sudoRuns.finish()
 			}

@@ -143,7 +143,7 @@ func (r *sudoRuns) run(ctx context.Context) {
 }
 
 // poll reads new lines and reports what it can match. It removes them from the log only after their reports are in
-// the spool.
+// the state directory.
 func (r *sudoRuns) poll() { r.pollAt(r.clock.Boot()) }
 
 func (r *sudoRuns) pollAt(now time.Duration) {

@@ -64,7 +64,7 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session)
 	m.Clock.Pass(maxSessionWait + time.Second)
 	a.sudoRuns.poll()
 	a.Flush()
-	names, err := a.spool.List(storage.ReportDir)
+	names, err := a.agentDir.List(storage.ReportDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func TestSudoRunIsReportedAfterItsGrantEnded(t *testing.T) {
 	d := m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	stem := m.StoreDossier(d)
 	ran := m.Clock.Wall()
-	if err := m.Spool().PutTombstone(d.Request.Hash(), storage.Tombstone{How: "revoke", At: statement.TimeOf(ran) + 2}); err != nil {
+	if err := m.AgentDir().PutTombstone(d.Request.Hash(), storage.Tombstone{How: "revoke", At: statement.TimeOf(ran) + 2}); err != nil {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(10 * time.Second)
@@ -285,8 +285,8 @@ func TestTheEndOfAGrantWaitsForTheLinesThatTheLastAgentLeft(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	stem := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	ran := m.Clock.Wall()
-	m.WriteFile(m.Spool().Path(storage.SudoTakenFile), sudoLogEntry(ran, 0, 6, "accept", "root", "/taken"), 0o600)
-	m.WriteFile(m.Spool().Path("sudo.json"), sudoLogEntry(ran, 10, 16, "accept", "root", "/unread"), 0o600)
+	m.WriteFile(m.AgentDir().Path(storage.SudoTakenFile), sudoLogEntry(ran, 0, 6, "accept", "root", "/taken"), 0o600)
+	m.WriteFile(m.AgentDir().Path("sudo.json"), sudoLogEntry(ran, 10, 16, "accept", "root", "/unread"), 0o600)
 	m.Clock.Pass(time.Minute)
 	a := startReporter(m, Config{})
 	a.Ended(stem, "revoke", 0, 0)

@@ -44,7 +44,7 @@ type grantSum struct {
 func (g grantSum) isDue(now statement.Time) bool { return now < g.Sent || now >= g.Sent.Add(sumPause) }
 
 // loadSums reads the saved summaries. If the file is damaged, it returns none, and the brokers see a gap.
-func loadSums(s *storage.Spool) (all sums) {
+func loadSums(s *storage.AgentDir) (all sums) {
 	err := s.ReadJSON(&all, storage.SumsFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.SetAside(err, storage.SumsFile)
@@ -58,8 +58,8 @@ func (o *outbox) putSums(next sums) error {
 	if err != nil {
 		return err
 	}
-	o.spool.Keep(data, storage.SumsFile)
-	o.spool.Sync("")
+	o.agentDir.Keep(data, storage.SumsFile)
+	o.agentDir.Sync("")
 	o.sums = next
 	o.unused.Store(next.Unused)
 	return nil

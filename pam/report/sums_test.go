@@ -85,7 +85,7 @@ func TestSummingUpHidesNoGap(t *testing.T) {
 	h := newSpentHost(t)
 	h.add(statement.SessionOpened, 5)
 	h.add(statement.GrantEnded, 1)
-	if err := os.Remove(h.spool.Path(storage.ReportDir, "0000000000000003.json")); err != nil {
+	if err := os.Remove(h.agentDir.Path(storage.ReportDir, "0000000000000003.json")); err != nil {
 		t.Fatal(err)
 	}
 	h.send(100, false)

@@ -92,18 +92,18 @@ func (w *residueWatcher) saveIdle() {
 	if len(idle) == 0 {
 		return
 	}
-	if err := w.Spool.PutJSON(idle, storage.PrivilegesDir, idleFile); err != nil {
+	if err := w.AgentDir.PutJSON(idle, storage.PrivilegesDir, idleFile); err != nil {
 		w.Log.Error("cannot save which grants are unused; they are treated as used", "error", err)
 	}
 }
 
 // takeIdle reads and removes idleFile.
 func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
-	data, err := w.Spool.Read(storage.PrivilegesDir, idleFile)
+	data, err := w.AgentDir.Read(storage.PrivilegesDir, idleFile)
 	if err != nil {
 		return nil
 	}
-	w.Spool.Discard(storage.PrivilegesDir, idleFile)
+	w.AgentDir.Discard(storage.PrivilegesDir, idleFile)
 	if statement.DecodeStrict(data, &idle) != nil {
 		return nil
 	}

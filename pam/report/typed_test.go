@@ -50,7 +50,7 @@ func TestRunWithoutOurLogIsReportedAsTyped(t *testing.T) {
 		Account: "root", Opened: h.clock.Now(), Asked: time.Now().UnixNano(), Cmdline: "sudo\x00id\x00"})
 	h.sudoRuns.poll()
 	h.Flush()
-	names, err := h.spool.List(storage.ReportDir)
+	names, err := h.agentDir.List(storage.ReportDir)
 	if err != nil || len(names) != 1 {
 		t.Fatalf("%q, %v", names, err)
 	}

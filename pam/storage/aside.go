@@ -16,7 +16,7 @@ const asideRetention = 90 * statement.Day
 
 // DropOldAside deletes the files that were set aside more than asideRetention ago. Each file's name ends with that
 // time.
-func (s *Spool) DropOldAside(now statement.Time) error {
+func (s *AgentDir) DropOldAside(now statement.Time) error {
 	names, err := s.List(AsideDir)
 	for _, name := range names {
 		at, err := strconv.ParseInt(strings.TrimPrefix(filepath.Ext(name), "."), 10, 64)
@@ -29,7 +29,7 @@ func (s *Spool) DropOldAside(now statement.Time) error {
 
 // SetAside moves a file that failed verification to another directory and logs that. It is never read again, and
 // DropOldAside deletes it later.
-func (s *Spool) SetAside(why error, parts ...string) {
+func (s *AgentDir) SetAside(why error, parts ...string) {
 	if errors.Is(why, ErrHung) || IsShortage(why) {
 		return // nothing is known to be wrong with the file
 	}
@@ -44,6 +44,6 @@ func (s *Spool) SetAside(why error, parts ...string) {
 }
 
 // asidePath returns a new name in AsideDir for a file.
-func (s *Spool) asidePath(parts ...string) string {
+func (s *AgentDir) asidePath(parts ...string) string {
 	return filepath.Join(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
 }

@@ -11,7 +11,7 @@ import (
 
 func TestFilesThatWereSetAsideExpire(t *testing.T) {
 	now := time.Now()
-	s, err := NewSpool(t.TempDir(), slog.New(slog.DiscardHandler), func() time.Time { return now })
+	s, err := NewAgentDir(t.TempDir(), slog.New(slog.DiscardHandler), func() time.Time { return now })
 	if err = errors.Join(err, s.PutNumber(ContactFile, 1)); err != nil {
 		t.Fatal(err)
 	}

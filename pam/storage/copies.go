@@ -34,10 +34,10 @@ const (
 	minFreeInRun = 8 << 20
 )
 
-// TakeOver makes this the agent's Spool: from now on no write fails, and none waits long for the disk. It takes over
+// TakeOver makes this the agent's AgentDir: from now on no write fails, and none waits long for the disk. It takes over
 // the unsaved changes that an earlier agent left in runDir. Call it before anything else uses the state directory;
 // later calls do nothing.
-func (s *Spool) TakeOver(runDir string) error {
+func (s *AgentDir) TakeOver(runDir string) error {
 	u := &s.unsaved
 	if u.copyDir != "" {
 		return nil

@@ -28,10 +28,10 @@ func FuzzReadCopies(f *testing.F) {
 	})
 }
 
-// startAgent returns the spool of the next agent.
-func startAgent(t *testing.T, dir, runDir string) *Spool {
+// startAgent returns the state directory of the next agent.
+func startAgent(t *testing.T, dir, runDir string) *AgentDir {
 	t.Helper()
-	s := openSpool(t, dir)
+	s := openAgentDir(t, dir)
 	if !s.Has(identityFile) {
 		must(t, s.Put([]byte("key"), identityFile))
 	}
@@ -40,7 +40,7 @@ func startAgent(t *testing.T, dir, runDir string) *Spool {
 }
 
 func TestTakeOverNeedsAnIdentity(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	if err := s.TakeOver(t.TempDir()); !errors.Is(err, ErrNotEnrolled) {
 		t.Errorf("without an enrolment: %v", err)
 	}
@@ -60,7 +60,7 @@ func TestNextAgentGetsTheUnsavedChanges(t *testing.T) {
 	runDir := t.TempDir()
 	s := startAgent(t, dir, runDir)
 	must(t, s.Put([]byte("old"), "removed"), s.Put([]byte("old"), "saved"), s.TakeOver(t.TempDir()))
-	writeSpoolFile(t, s, []byte("by another program"), "saved")
+	writeAgentFile(t, s, []byte("by another program"), "saved")
 	defer hang(t, &s.writes)()
 	must(t, s.Put([]byte("end"), "tombstones/1"))
 	s.Discard("removed")
@@ -75,14 +75,14 @@ func TestNextAgentGetsTheUnsavedChanges(t *testing.T) {
 }
 
 func TestNextAgentKnowsThatAChangeMayBeLost(t *testing.T) {
-	for name, lose := range map[string]func(s *Spool){
-		"a copy could not be written": func(s *Spool) {
+	for name, lose := range map[string]func(s *AgentDir){
+		"a copy could not be written": func(s *AgentDir) {
 			must(t, s.Put([]byte("old"), "file"))
 			occupy(t, filepath.Join(s.unsaved.copyDir, ".tmp-file+file~"))
 			must(t, s.Put([]byte("new"), "file"), s.Put(nil, "other"))
 		},
-		"a copy is empty":      func(s *Spool) { must(t, os.WriteFile(s.unsaved.copyOf("file"), nil, 0o600)) },
-		"a copy is of no kind": func(s *Spool) { must(t, os.WriteFile(s.unsaved.copyOf("file"), []byte("?"), 0o600)) },
+		"a copy is empty":      func(s *AgentDir) { must(t, os.WriteFile(s.unsaved.copyOf("file"), nil, 0o600)) },
+		"a copy is of no kind": func(s *AgentDir) { must(t, os.WriteFile(s.unsaved.copyOf("file"), []byte("?"), 0o600)) },
 	} {
 		dir := t.TempDir()
 		runDir := t.TempDir()

@@ -1,4 +1,4 @@
-// Package storage manages a host's state directory, /var/lib/pim-ssh/host (the Spool type). It holds the enrolment, the
+// Package storage manages a host's state directory, /var/lib/pim-ssh/host (the AgentDir type). It holds the enrolment, the
 // policy, grant proofs, markers of ended grants (tombstones), and queued reports. This package only stores files:
 // pam/report decides what to report and when to send it.
 //
@@ -9,7 +9,7 @@
 // grant proof, for that proof only. The package assumes that only root can write to the directory. It never decides
 // whether a grant is valid; pam/agent/ledger does that with broker.Prove.
 //
-// Read spool.go first, then load.go (what the agent reads at startup), enrolment.go and policy.go. unsaved.go keeps the
+// Read agentdir.go first, then load.go (what the agent reads at startup), enrolment.go and policy.go. unsaved.go keeps the
 // agent's changes while the disk is full, read-only or hung, and sequence.go numbers reports so that a loss shows as a
 // gap.
 package storage

@@ -19,17 +19,17 @@ type dossierFile struct {
 }
 
 // PutDossier writes a grant proof, with the identity providers' keys that verified it, if any.
-func (s *Spool) PutDossier(d broker.Dossier, keys ProviderKeys) error {
+func (s *AgentDir) PutDossier(d broker.Dossier, keys ProviderKeys) error {
 	return s.PutJSON(dossierFile{d, keys}, DossierDir, string(d.Stem())+".json")
 }
 
 // DropDossier removes a grant proof; its tombstone stays.
-func (s *Spool) DropDossier(stem broker.Stem) { s.Discard(dossierPath(stem)) }
+func (s *AgentDir) DropDossier(stem broker.Stem) { s.Discard(dossierPath(stem)) }
 
 func dossierPath(stem broker.Stem) string { return filepath.Join(DossierDir, string(stem)+".json") }
 
 // loadDossiers reads all grant proofs and sets aside those that cannot be read.
-func (s *Spool) loadDossiers() (map[broker.Stem]broker.Dossier, map[broker.Stem]ProviderKeys, error) {
+func (s *AgentDir) loadDossiers() (map[broker.Stem]broker.Dossier, map[broker.Stem]ProviderKeys, error) {
 	names, err := s.List(DossierDir)
 	if err != nil {
 		return nil, nil, err
@@ -49,7 +49,7 @@ func (s *Spool) loadDossiers() (map[broker.Stem]broker.Dossier, map[broker.Stem]
 	return found, keys, nil
 }
 
-func (s *Spool) readDossier(name string) (dossierFile, error) {
+func (s *AgentDir) readDossier(name string) (dossierFile, error) {
 	data, err := s.Read(DossierDir, name)
 	if err != nil {
 		return dossierFile{}, err

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-func wantReadableBy(t *testing.T, s *Spool, release string, want bool) {
+func wantReadableBy(t *testing.T, s *AgentDir, release string, want bool) {
 	t.Helper()
 	script, err := os.ReadFile("../../packaging/check-downgrade.sh")
 	must(t, err)
@@ -23,7 +23,7 @@ func wantReadableBy(t *testing.T, s *Spool, release string, want bool) {
 }
 
 func TestThePackageKnowsWhichReleasesCanReadThePolicy(t *testing.T) {
-	wantReadableBy(t, openSpool(t, t.TempDir()), "0.1.0", true)
+	wantReadableBy(t, openAgentDir(t, t.TempDir()), "0.1.0", true)
 	for version := 4; version <= policy.Version; version++ {
 		d := brokertest.New(t, func(doc *policy.Document) { doc.V = version })
 		s := newEnrolled(t, d, io.Discard)

@@ -13,7 +13,7 @@ import (
 // Enrol verifies a token file and sets up the state directory from it, with an identity key generated from random. It
 // connects to no broker: the agent posts the enrolment when it first reaches one. Enrol refuses a host that is already
 // enrolled, unless an operator has removed it, or the brokers refuse its enrolment or have forgotten it.
-func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.KeyType,
+func (s *AgentDir) Enrol(data []byte, machineID statement.Hash, keyType statement.KeyType,
 	random io.Reader) (broker.Host, error) {
 	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !s.MayEnrolAgain() {
 		return broker.Host{}, broker.Refusef(broker.Conflict, EnrolledHint, "this host is already enrolled")
@@ -38,7 +38,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 }
 
 // CopyEnrolmentFrom replaces this state directory's enrolment with that of a temporary one.
-func (s *Spool) CopyEnrolmentFrom(temporary *Spool, machineID statement.Hash) error {
+func (s *AgentDir) CopyEnrolmentFrom(temporary *AgentDir, machineID statement.Hash) error {
 	enrolment, err := temporary.LoadEnrolment()
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (s *Spool) CopyEnrolmentFrom(temporary *Spool, machineID statement.Hash) er
 	return s.install(enrolment, machineID)
 }
 
-func (s *Spool) install(enrolment Enrolment, machineID statement.Hash) (err error) {
+func (s *AgentDir) install(enrolment Enrolment, machineID statement.Hash) (err error) {
 	if err := s.removeHostFiles(s.filesReplacedBy(enrolment)); err != nil {
 		return err
 	}

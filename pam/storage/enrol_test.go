@@ -69,7 +69,7 @@ func TestEnrolRefuses(t *testing.T) {
 	}
 	for sentence, edit := range cases {
 		t.Run(sentence, func(t *testing.T) {
-			s, err := NewSpool(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
+			s, err := NewAgentDir(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -91,7 +91,7 @@ func TestEnrolTwiceIsRefused(t *testing.T) {
 	if _, err := s.Enrol(d.HostToken("db2", nil), machineID, statement.Ed25519, rand.Reader); err == nil {
 		t.Error("a second token replaced the first")
 	}
-	if c := loadSpool(t, s); c.Enrolment.Host.Name != "db1" || c.Enrolment.Host.Labels["tier"] != "db" {
+	if c := loadAgentDir(t, s); c.Enrolment.Host.Name != "db1" || c.Enrolment.Host.Labels["tier"] != "db" {
 		t.Errorf("host is %v", c.Enrolment.Host)
 	}
 }
@@ -114,7 +114,7 @@ func TestEnrolSaysWhatIsWrongWithATokenFile(t *testing.T) {
 		notFirst.Error():            edited(func(f *TokenFile) { f.Chain[0] = unsigned }),
 		notSigned.Error():           edited(func(f *TokenFile) { f.Chain = append(f.Chain, unsigned) }),
 	} {
-		_, err := openSpool(t, t.TempDir()).Enrol(data, machineID, statement.Ed25519, rand.Reader)
+		_, err := openAgentDir(t, t.TempDir()).Enrol(data, machineID, statement.Ed25519, rand.Reader)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -130,7 +130,7 @@ func TestATokenEnrolsUntilTheEarlierOfItsTwoEnds(t *testing.T) {
 			b.NotAfter = ends[1]
 		}).File(t)
 		for _, now := range []statement.Time{end, end + 1} {
-			s := openSpool(t, t.TempDir())
+			s := openAgentDir(t, t.TempDir())
 			s.now = now.Std
 			if _, err := s.Enrol(token, machineID, statement.Ed25519, rand.Reader); (err == nil) != (now == end) {
 				t.Errorf("ends %v, at %s: %v", ends, now, err)
@@ -148,7 +148,7 @@ func TestEnrollingAgainKeepsTheNewestRevision(t *testing.T) {
 	must(t, s.CheckNewest(withOperators(t, d, "dave", "gwen")), s.Put(nil, UnknownHostFile))
 	_, err := s.Enrol(d.HostToken("db2", nil), machineID, statement.Ed25519, rand.Reader)
 	must(t, err)
-	if loadSpool(t, s).PolicyError == nil {
+	if loadAgentDir(t, s).PolicyError == nil {
 		t.Error("an old token brought back an old policy")
 	}
 }
@@ -161,9 +161,9 @@ func TestEnrolmentOnAFullDiskFailsOrIsComplete(t *testing.T) {
 	disk := mounttest.NewDisk(t, 1)
 	for free := 0; ; free += 4096 {
 		must(t, os.RemoveAll(disk.Dir+"/host"), os.WriteFile(disk.Dir+"/filler", make([]byte, 1<<20-free), 0o600))
-		s := openSpool(t, disk.Dir+"/host")
+		s := openAgentDir(t, disk.Dir+"/host")
 		if _, err := s.Enrol(token, machineID, statement.Ed25519, rand.Reader); !IsFull(err) {
-			must(t, err, loadSpool(t, s).PolicyError)
+			must(t, err, loadAgentDir(t, s).PolicyError)
 			return
 		}
 	}
@@ -171,12 +171,12 @@ func TestEnrolmentOnAFullDiskFailsOrIsComplete(t *testing.T) {
 
 func TestDamagedEnrolmentIsAnError(t *testing.T) {
 	d := brokertest.New(t, nil)
-	for want, damage := range map[string]func(s *Spool){
-		"not a regular file": func(s *Spool) { occupy(t, s.Path(EnrolmentFile)) },
-		"after top-level":    func(s *Spool) { writeSpoolFile(t, s, append(d.HostToken("db1", nil), '{'), EnrolmentFile) },
-		"identity key":       func(s *Spool) { writeSpoolFile(t, s, nil, identityFile) },
-		"not signed by an operator": func(s *Spool) {
-			writeSpoolFile(t, s, d.HostTokenBy("bob", d.Keys["bob"], "db1", nil, nil).File(t), EnrolmentFile)
+	for want, damage := range map[string]func(s *AgentDir){
+		"not a regular file": func(s *AgentDir) { occupy(t, s.Path(EnrolmentFile)) },
+		"after top-level":    func(s *AgentDir) { writeAgentFile(t, s, append(d.HostToken("db1", nil), '{'), EnrolmentFile) },
+		"identity key":       func(s *AgentDir) { writeAgentFile(t, s, nil, identityFile) },
+		"not signed by an operator": func(s *AgentDir) {
+			writeAgentFile(t, s, d.HostTokenBy("bob", d.Keys["bob"], "db1", nil, nil).File(t), EnrolmentFile)
 		},
 	} {
 		s := newEnrolled(t, d, io.Discard)
@@ -191,7 +191,7 @@ func TestDamagedEnrolmentIsAnError(t *testing.T) {
 }
 
 func TestStateDirectoryBelongsToOneMachine(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	other := statement.HashOf([]byte("m2"))
 	must(t, s.CheckMachine(machineID), s.CheckMachine(machineID))
 	if s.CheckMachine(other) == nil {
@@ -208,7 +208,7 @@ func TestEnrolmentFailsIfOldFilesStayOrNoKeyCanBeMade(t *testing.T) {
 		return
 	}
 	token := brokertest.New(t, nil).HostToken("db1", nil)
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	if _, err := s.Enrol(token, machineID, statement.Ed25519, strings.NewReader("")); err == nil {
 		t.Fatal("it enrolled without an identity")
 	}

@@ -92,7 +92,7 @@ type savedEnrolment struct {
 }
 
 // putEnrolment saves an enrolment and its policy.
-func (s *Spool) putEnrolment(e Enrolment) error {
+func (s *AgentDir) putEnrolment(e Enrolment) error {
 	secret := base64.StdEncoding.EncodeToString(e.Secret.Seed())
 	file := savedEnrolment{TokenFile: TokenFile{Token: e.Token, Secret: secret}}
 	if e.Chain.IsLong() {
@@ -107,7 +107,7 @@ func (s *Spool) putEnrolment(e Enrolment) error {
 }
 
 // LoadEnrolment reads the enrolment of this host, and verifies its token again.
-func (s *Spool) LoadEnrolment() (Enrolment, error) {
+func (s *AgentDir) LoadEnrolment() (Enrolment, error) {
 	data, err := s.Read(EnrolmentFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Enrolment{}, ErrNotEnrolled
@@ -128,7 +128,7 @@ func (s *Spool) LoadEnrolment() (Enrolment, error) {
 	return enrolment, err
 }
 
-func (s *Spool) decodeEnrolment(data []byte, history policy.Chain) (Enrolment, error) {
+func (s *AgentDir) decodeEnrolment(data []byte, history policy.Chain) (Enrolment, error) {
 	var file savedEnrolment
 	err := statement.DecodeStrict(data, &file)
 	chain := history.Until(file.Policy.Revision)
@@ -158,7 +158,7 @@ func (s *Spool) decodeEnrolment(data []byte, history policy.Chain) (Enrolment, e
 
 // CheckMachine refuses a state directory that was copied from another machine. It binds a state directory that has no
 // machine-id yet to this machine.
-func (s *Spool) CheckMachine(machineID statement.Hash) error {
+func (s *AgentDir) CheckMachine(machineID statement.Hash) error {
 	data, err := s.Read(machineFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -54,7 +54,7 @@ func (e Epoch) MustBeShown(chain policy.Chain) bool {
 
 // LoadEpoch reads the last restore that this host accepted. It was verified then. If it cannot be read, nothing
 // starts until a broker has shown it again.
-func (s *Spool) LoadEpoch() (Epoch, error) {
+func (s *AgentDir) LoadEpoch() (Epoch, error) {
 	proof, err := s.ReadProof(EpochFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Epoch{}, nil

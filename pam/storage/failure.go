@@ -15,7 +15,7 @@ import (
 const hungAfter = 3 * time.Second
 
 // Failure returns why changes are not being saved, or nil. It never waits for the disk.
-func (s *Spool) Failure() error {
+func (s *AgentDir) Failure() error {
 	u := &s.unsaved
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -27,14 +27,14 @@ func (s *Spool) Failure() error {
 }
 
 // HasUnsaved reports whether any change is not on disk.
-func (s *Spool) HasUnsaved() bool {
+func (s *AgentDir) HasUnsaved() bool {
 	s.unsaved.mu.Lock()
 	defer s.unsaved.mu.Unlock()
 	return len(s.unsaved.changes) > 0
 }
 
 // IsPolicySaved reports whether other programs find the agent's policy on the disk.
-func (s *Spool) IsPolicySaved() bool { return len(s.unsaved.below(historyDir+"/")) == 0 }
+func (s *AgentDir) IsPolicySaved() bool { return len(s.unsaved.below(historyDir+"/")) == 0 }
 
 // maxRefusals is how many refusals Retry tolerates for each kind of change. More than one, so that a single damaged
 // file does not hold up all others.
@@ -42,7 +42,7 @@ const maxRefusals = 4
 
 // Retry saves the unsaved changes: first those that take access away, then deletions, which free disk space, and then
 // the rest. On a slow disk it continues in the background.
-func (s *Spool) Retry() {
+func (s *AgentDir) Retry() {
 	if !s.HasUnsaved() && !s.needsReserve.Load() {
 		return
 	}
@@ -80,7 +80,7 @@ func (s *Spool) Retry() {
 }
 
 // Statfs returns the size and free space of the disk. It fails if the disk hangs, and waits for it only briefly.
-func (s *Spool) Statfs() (unix.Statfs_t, error) {
+func (s *AgentDir) Statfs() (unix.Statfs_t, error) {
 	if err := s.Failure(); errors.Is(err, ErrHung) {
 		return unix.Statfs_t{}, err
 	}
@@ -93,7 +93,7 @@ func (s *Spool) Statfs() (unix.Statfs_t, error) {
 // MayBeOutOfDate reports whether changes may have been lost from both the disk and /run. That is so if the disk refuses
 // the first writes of this boot, or if an earlier agent in this boot could not write its copies. reportingFile alone is
 // not evidence, because every power cut leaves it behind.
-func (s *Spool) MayBeOutOfDate() bool {
+func (s *AgentDir) MayBeOutOfDate() bool {
 	if s.unsaved.isFirstAgent {
 		err := s.Failure()
 		return err != nil && !errors.Is(err, ErrHung) // a busy disk is slow after every power cut

@@ -11,9 +11,9 @@ import (
 )
 
 func TestOnlyALongCallIsAHungDisk(t *testing.T) {
-	for name, busy := range map[string]func(s *Spool, since time.Time){
-		"write": func(s *Spool, since time.Time) { s.unsaved.busyFrom = since },
-		"read": func(s *Spool, since time.Time) {
+	for name, busy := range map[string]func(s *AgentDir, since time.Time){
+		"write": func(s *AgentDir, since time.Time) { s.unsaved.busyFrom = since },
+		"read": func(s *AgentDir, since time.Time) {
 			s.reads.overdue = 1
 			s.reads.since = since
 		},
@@ -32,7 +32,7 @@ func TestOnlyALongCallIsAHungDisk(t *testing.T) {
 }
 
 func TestAMissingDirectoryHasNoSize(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	must(t, os.RemoveAll(s.dir))
 	if _, err := s.Statfs(); !errors.Is(err, unix.ENOENT) {
 		t.Errorf("got %v", err)

@@ -81,11 +81,11 @@ func (f *Forgotten) Rewind(now statement.Time) {
 
 // PutForgotten saves the summary of deleted tombstones. On a full disk it uses the reserved space, because the
 // tombstones can be deleted only afterwards.
-func (s *Spool) PutForgotten(f Forgotten) error { return s.PutJSON(f, ForgottenFile) }
+func (s *AgentDir) PutForgotten(f Forgotten) error { return s.PutJSON(f, ForgottenFile) }
 
 // loadForgotten reads the summary of deleted tombstones. A damaged file is replaced by one that covers every request up
 // to the newest time that this host has seen.
-func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
+func (s *AgentDir) loadForgotten(newest statement.Time) Forgotten {
 	var f Forgotten
 	err := s.ReadJSON(&f, ForgottenFile)
 	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrHung) || IsShortage(err) {
@@ -99,7 +99,7 @@ func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
 
 // DropRequests deletes the grant proofs and then the tombstones of requests that Forgotten covers. In this order, a
 // crash never leaves a grant proof without its tombstone.
-func (s *Spool) DropRequests(requests []statement.Hash) {
+func (s *AgentDir) DropRequests(requests []statement.Hash) {
 	for _, request := range requests {
 		s.keepUnsynced(dossierPath(broker.StemOf(request)), change{isRemoved: true})
 	}
@@ -111,7 +111,7 @@ func (s *Spool) DropRequests(requests []statement.Hash) {
 
 // isTombstoneNeeded reports whether path is a tombstone that cannot be deleted yet, because its grant proof is still on
 // disk or Forgotten is not saved.
-func (s *Spool) isTombstoneNeeded(path string) bool {
+func (s *AgentDir) isTombstoneNeeded(path string) bool {
 	request, err := statement.ParseHash(strings.TrimSuffix(filepath.Base(path), ".json"))
 	return filepath.Dir(path) == TombstoneDir && err == nil &&
 		(!s.IsSaved(ForgottenFile) || !s.IsSaved(dossierPath(broker.StemOf(request))))

@@ -18,12 +18,12 @@ import (
 const ForkHint = "pim-hostd resolve-fork HASH, with the hash of the current revision from a steward's pim-ssh policy log"
 
 // PutFork writes the evidence of a fork.
-func (s *Spool) PutFork(fork *policy.Fork) error {
+func (s *AgentDir) PutFork(fork *policy.Fork) error {
 	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
 }
 
 // CheckForks returns an error for each unresolved fork whose stored evidence verifies.
-func (s *Spool) CheckForks(chain policy.Chain) error {
+func (s *AgentDir) CheckForks(chain policy.Chain) error {
 	names, err := s.List(forkDir)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (s *Spool) CheckForks(chain policy.Chain) error {
 
 // IsConfirmed reports whether root has confirmed this chain up to the given revision. Any other revision with that
 // number is then known to be wrong.
-func (s *Spool) IsConfirmed(chain policy.Chain, revision uint64) bool {
+func (s *AgentDir) IsConfirmed(chain policy.Chain, revision uint64) bool {
 	data, _ := s.Read(keptBranchFile) // without it, nothing is confirmed
 	var kept statement.PolicyRef
 	return statement.DecodeStrict(data, &kept) == nil && revision <= kept.Revision && chain.Place(kept) == policy.Known
@@ -55,7 +55,7 @@ func (s *Spool) IsConfirmed(chain policy.Chain, revision uint64) bool {
 // KeepBranch saves root's confirmation of this host's policy history up to the revision with the given hash, and
 // returns that revision's number. It fails if a fork remains. The agent resumes granting when it next loads the state
 // directory.
-func (s *Spool) KeepBranch(hash statement.Hash) (uint64, error) {
+func (s *AgentDir) KeepBranch(hash statement.Hash) (uint64, error) {
 	chain, host, err := s.Policy()
 	if err != nil {
 		return 0, err
@@ -81,7 +81,7 @@ func (s *Spool) KeepBranch(hash statement.Hash) (uint64, error) {
 }
 
 // moveForksAside keeps the evidence of resolved forks where an older release does not find it after a downgrade.
-func (s *Spool) moveForksAside(until uint64) error {
+func (s *AgentDir) moveForksAside(until uint64) error {
 	names, err := s.List(forkDir)
 	for _, name := range names {
 		if name <= PolicyName(until) {

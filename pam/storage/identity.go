@@ -13,7 +13,7 @@ import (
 
 // The host's identity key signs its enrolment and its reports. No grant depends on it.
 
-func (s *Spool) putIdentity(private crypto.Signer) error {
+func (s *AgentDir) putIdentity(private crypto.Signer) error {
 	block, err := ssh.MarshalPrivateKey(private, "pim-ssh host")
 	if err != nil {
 		return fmt.Errorf("identity key: %w", err)
@@ -21,7 +21,7 @@ func (s *Spool) putIdentity(private crypto.Signer) error {
 	return s.Put(pem.EncodeToMemory(block), identityFile)
 }
 
-func (s *Spool) loadIdentity() (crypto.Signer, error) {
+func (s *AgentDir) loadIdentity() (crypto.Signer, error) {
 	data, err := s.Read(identityFile)
 	if err != nil {
 		return nil, fmt.Errorf("identity key: %w", err)

@@ -10,22 +10,22 @@ import (
 
 // This file lets pim-hostd doctor read a state directory without changing it.
 
-// ReadPolicy is like Spool.Policy for the state directory dir. Unlike NewSpool, it creates no directories and changes
+// ReadPolicy is like AgentDir.Policy for the state directory dir. Unlike NewAgentDir, it creates no directories and changes
 // no modes.
 func ReadPolicy(dir string, log *slog.Logger) (policy.Chain, broker.Host, error) {
-	return (&Spool{dir: dir, log: log}).Policy()
+	return (&AgentDir{dir: dir, log: log}).Policy()
 }
 
 // IsOfOtherMachine reports whether the state directory dir belongs to another machine-id.
 func IsOfOtherMachine(dir string, machineID statement.Hash) bool {
-	s := Spool{dir: dir}
+	s := AgentDir{dir: dir}
 	return s.Has(machineFile) && s.CheckMachine(machineID) == ErrOtherMachine
 }
 
 // ReadAddresses returns the addresses in this host's token, to which users connect with ssh. It returns nil if the host
 // is not enrolled.
 func ReadAddresses(dir string, log *slog.Logger) []string {
-	enrolment, err := (&Spool{dir: dir, log: log}).LoadEnrolment()
+	enrolment, err := (&AgentDir{dir: dir, log: log}).LoadEnrolment()
 	if err != nil {
 		return nil
 	}
@@ -34,7 +34,7 @@ func ReadAddresses(dir string, log *slog.Logger) []string {
 
 // ReadPoolTokenTime returns when this host's token was created, or zero if it is not a pool token. It changes nothing.
 func ReadPoolTokenTime(dir string, log *slog.Logger) statement.Time {
-	enrolment, err := (&Spool{dir: dir, log: log}).LoadEnrolment()
+	enrolment, err := (&AgentDir{dir: dir, log: log}).LoadEnrolment()
 	if err != nil || enrolment.TokenBody.Pool == "" {
 		return 0
 	}

@@ -30,7 +30,7 @@ type Contents struct {
 // Load reads the whole state directory. It fails if this host is not enrolled, if its enrolment cannot be read, or if a
 // read failed because of a hung disk or a lack of descriptors or memory. Every other file that fails verification is
 // set aside.
-func (s *Spool) Load() (Contents, error) {
+func (s *AgentDir) Load() (Contents, error) {
 	before := s.failedRead.Load()
 	c, err := s.load()
 	if failed := s.failedRead.Load(); failed != before {
@@ -40,7 +40,7 @@ func (s *Spool) Load() (Contents, error) {
 	return c, err
 }
 
-func (s *Spool) load() (Contents, error) {
+func (s *AgentDir) load() (Contents, error) {
 	enrolment, err := s.LoadEnrolment()
 	if err != nil {
 		return Contents{}, err

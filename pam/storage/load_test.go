@@ -21,10 +21,10 @@ import (
 
 var machineID = statement.HashOf([]byte("m1"))
 
-// newEnrolled returns the spool of host db1.
-func newEnrolled(t testing.TB, d *brokertest.Deployment, journal io.Writer) *Spool {
+// newEnrolled returns the state directory of host db1.
+func newEnrolled(t testing.TB, d *brokertest.Deployment, journal io.Writer) *AgentDir {
 	t.Helper()
-	s, err := NewSpool(t.TempDir(), slog.New(slog.NewTextHandler(journal, nil)), time.Now)
+	s, err := NewAgentDir(t.TempDir(), slog.New(slog.NewTextHandler(journal, nil)), time.Now)
 	if err == nil {
 		_, err = s.Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), machineID, statement.Ed25519, rand.Reader)
 	}
@@ -53,14 +53,14 @@ func withOperators(t testing.TB, d *brokertest.Deployment, operators ...statemen
 	return chain
 }
 
-func writeSpoolFile(t testing.TB, s *Spool, data []byte, parts ...string) {
+func writeAgentFile(t testing.TB, s *AgentDir, data []byte, parts ...string) {
 	t.Helper()
 	if err := os.WriteFile(s.Path(parts...), data, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func loadSpool(t testing.TB, s *Spool) Contents {
+func loadAgentDir(t testing.TB, s *AgentDir) Contents {
 	t.Helper()
 	c, err := s.Load()
 	if err != nil {
@@ -69,7 +69,7 @@ func loadSpool(t testing.TB, s *Spool) Contents {
 	return c
 }
 
-func countSetAside(t testing.TB, s *Spool) int {
+func countSetAside(t testing.TB, s *AgentDir) int {
 	t.Helper()
 	entries, err := os.ReadDir(s.Path(AsideDir))
 	if err != nil {
@@ -96,7 +96,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	torn := 0
 	for length := 0; length < len(whole); length += tearStep() {
 		torn++
-		writeSpoolFile(t, s, whole[:length], DossierDir, name)
+		writeAgentFile(t, s, whole[:length], DossierDir, name)
 		found, _, err := s.loadDossiers()
 		if err != nil || len(found) != 0 {
 			t.Fatalf("torn at byte %d of %d: found %d, %v", length, len(whole), len(found), err)
@@ -111,7 +111,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	if n := strings.Count(journal.String(), "moved an invalid state file"); n != torn {
 		t.Errorf("%d of %d were said", n, torn)
 	}
-	writeSpoolFile(t, s, whole, DossierDir, name)
+	writeAgentFile(t, s, whole, DossierDir, name)
 	if found, _, err := s.loadDossiers(); err != nil || len(found) != 1 {
 		t.Errorf("whole: found %d, %v", len(found), err)
 	}
@@ -125,12 +125,12 @@ func TestTornPolicyRevisionStopsGranting(t *testing.T) {
 	if err := s.PutPolicy(chain); err != nil {
 		t.Fatal(err)
 	}
-	if c := loadSpool(t, s); c.PolicyError != nil || c.Chain.Ref() != chain.Ref() {
+	if c := loadAgentDir(t, s); c.PolicyError != nil || c.Chain.Ref() != chain.Ref() {
 		t.Fatalf("whole: revision %d, halt %v", c.Chain.Ref().Revision, c.PolicyError)
 	}
 	whole := encode(t, chain.Proofs()[1])
 	for length := 0; length < len(whole); length += tearStep() {
-		writeSpoolFile(t, s, whole[:length], PolicyDir, PolicyName(2))
+		writeAgentFile(t, s, whole[:length], PolicyDir, PolicyName(2))
 		got, err := s.loadPolicies(deployment.Chain)
 		if err != nil || got.Ref().Revision != 1 {
 			t.Fatalf("torn at byte %d: revision %d, %v", length, got.Ref().Revision, err)
@@ -146,7 +146,7 @@ func TestTornTombstoneStillEnds(t *testing.T) {
 	request := statement.HashOf([]byte("a request"))
 	whole := encode(t, Tombstone{How: "return", At: brokertest.Now()})
 	for length := range len(whole) + 1 {
-		writeSpoolFile(t, s, whole[:length], TombstoneDir, request.String()+".json")
+		writeAgentFile(t, s, whole[:length], TombstoneDir, request.String()+".json")
 		found, err := s.loadTombstones()
 		if _, dead := found[request]; err != nil || !dead {
 			t.Fatalf("torn at byte %d: %v, %v", length, found, err)
@@ -160,17 +160,17 @@ func TestTimesAndNotesTornAtAnyByte(t *testing.T) {
 	for _, name := range []string{ContactFile, NewestTimeFile} {
 		whole := []byte(at.String() + "\n")
 		for length := range whole {
-			writeSpoolFile(t, s, whole[:length], name)
+			writeAgentFile(t, s, whole[:length], name)
 			got := s.readTime(name)
 			if got != 0 && (got != at || length < len(whole)-1) {
 				t.Errorf("%s torn at byte %d: %s", name, length, got)
 			}
 		}
 	}
-	chain := loadSpool(t, s).Chain
+	chain := loadAgentDir(t, s).Chain
 	whole := encode(t, chain.Ref())
 	for length := range whole {
-		writeSpoolFile(t, s, whole[:length], NewestPolicyFile)
+		writeAgentFile(t, s, whole[:length], NewestPolicyFile)
 		if s.CheckNewest(chain) == nil {
 			t.Errorf("the note of the newest policy torn at byte %d: granting goes on", length)
 		}
@@ -184,8 +184,8 @@ func TestAnInterruptedWriteLeavesTheOldFile(t *testing.T) {
 	if err := s.PutDossier(d, nil); err != nil {
 		t.Fatal(err)
 	}
-	writeSpoolFile(t, s, []byte(`{"request":`), DossierDir, ".tmp-"+"0123456789abcdef")
-	if c := loadSpool(t, s); len(c.Dossiers) != 1 || countSetAside(t, s) != 0 {
+	writeAgentFile(t, s, []byte(`{"request":`), DossierDir, ".tmp-"+"0123456789abcdef")
+	if c := loadAgentDir(t, s); len(c.Dossiers) != 1 || countSetAside(t, s) != 0 {
 		t.Errorf("%d dossiers, %d set aside", len(c.Dossiers), countSetAside(t, s))
 	}
 	if names, err := os.ReadDir(s.Path(DossierDir)); err != nil || len(names) != 1 {
@@ -203,8 +203,8 @@ func TestADossierUnderAnotherNameIsRefused(t *testing.T) {
 		"upper case":           strings.ToUpper(string(d.Stem())) + ".json",
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			writeSpoolFile(t, s, encode(t, d), DossierDir, name)
-			if c := loadSpool(t, s); len(c.Dossiers) != 0 {
+			writeAgentFile(t, s, encode(t, d), DossierDir, name)
+			if c := loadAgentDir(t, s); len(c.Dossiers) != 0 {
 				t.Error("believed")
 			}
 		})
@@ -219,9 +219,9 @@ func TestAForkStopsGrantingForGood(t *testing.T) {
 	if err := s.PutPolicy(one); err != nil {
 		t.Fatal(err)
 	}
-	writeSpoolFile(t, s, encode(t, other.Proofs()[1]), PolicyDir, "99999999.json")
+	writeAgentFile(t, s, encode(t, other.Proofs()[1]), PolicyDir, "99999999.json")
 	for range 2 { // found, and remembered
-		if c := loadSpool(t, s); c.PolicyError == nil || c.Chain.Ref() != one.Ref() {
+		if c := loadAgentDir(t, s); c.PolicyError == nil || c.Chain.Ref() != one.Ref() {
 			t.Fatalf("halt %v at revision %d", c.PolicyError, c.Chain.Ref().Revision)
 		}
 	}
@@ -230,9 +230,9 @@ func TestAForkStopsGrantingForGood(t *testing.T) {
 func TestInvalidForkEvidenceIsIgnored(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	foreign := brokertest.New(t, nil)
-	writeSpoolFile(t, s, encode(t, foreign.Chain.Proofs()[0]), forkDir, PolicyName(1))
-	writeSpoolFile(t, s, []byte("{"), forkDir, PolicyName(2))
-	if c := loadSpool(t, s); c.PolicyError != nil {
+	writeAgentFile(t, s, encode(t, foreign.Chain.Proofs()[0]), forkDir, PolicyName(1))
+	writeAgentFile(t, s, []byte("{"), forkDir, PolicyName(2))
+	if c := loadAgentDir(t, s); c.PolicyError != nil {
 		t.Error(c.PolicyError)
 	}
 }
@@ -241,7 +241,7 @@ func TestInvalidForkEvidenceIsIgnored(t *testing.T) {
 func TestUnreadableDirectoryStopsGranting(t *testing.T) {
 	original := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	for _, dir := range []string{PolicyDir, TombstoneDir, DossierDir, forkDir} {
-		s := copySpool(t, original, t.TempDir())
+		s := copyAgentDir(t, original, t.TempDir())
 		must(t, os.RemoveAll(s.Path(dir)))
 		if c, err := s.Load(); err == nil && c.PolicyError == nil {
 			t.Errorf("granting continues without %s", dir)
@@ -253,18 +253,18 @@ func TestPolicyIsTheNewestStoredRevision(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	two := withOperators(t, d, "dave", "gwen")
-	must(t, s.PutPolicy(two), os.Remove(s.Path(NewestPolicyFile)), loadSpool(t, s).PolicyError)
+	must(t, s.PutPolicy(two), os.Remove(s.Path(NewestPolicyFile)), loadAgentDir(t, s).PolicyError)
 	if chain, _, err := s.Policy(); err != nil || chain.Ref() != two.Ref() {
 		t.Errorf("it is %v, %v", chain.Ref(), err)
 	}
 	unsigned := d.SignPolicy(d.NextPolicy(func(*policy.Document) {}), "mallory")
 	for _, data := range [][]byte{[]byte("{"), encode(t, unsigned)} {
-		writeSpoolFile(t, s, data, PolicyDir, PolicyName(2))
+		writeAgentFile(t, s, data, PolicyDir, PolicyName(2))
 		must(t, os.Remove(s.Path(HistoryFiles[0])), os.Remove(s.Path(HistoryFiles[1])))
 		if _, _, err := s.Policy(); err == nil {
 			t.Errorf("%.20s was accepted", data)
 		}
-		if c := loadSpool(t, s); c.PolicyError == nil || c.Chain.Ref() != d.Chain.Ref() {
+		if c := loadAgentDir(t, s); c.PolicyError == nil || c.Chain.Ref() != d.Chain.Ref() {
 			t.Errorf("after %.20s: revision %v, %v", data, c.Chain.Ref(), c.PolicyError)
 		}
 	}
@@ -291,11 +291,11 @@ func TestLoadGivesEveryEndATombstone(t *testing.T) {
 		lapsed.Request.Hash():   {How: EndedByLapse, At: 1, Span: lapsed.Span()},
 		torn:                    {How: EndedByRevoke, Span: broker.WidestSpan(newest)},
 	}
-	if got := loadSpool(t, s).Tombstones; !maps.Equal(got, want) {
+	if got := loadAgentDir(t, s).Tombstones; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	writeSpoolFile(t, s, nil, RemovalFile)
-	if got := loadSpool(t, s).Tombstones[live.Request.Hash()]; got.How != EndedByRevoke {
+	writeAgentFile(t, s, nil, RemovalFile)
+	if got := loadAgentDir(t, s).Tombstones[live.Request.Hash()]; got.How != EndedByRevoke {
 		t.Errorf("on a removed host, a live grant has the tombstone %v", got)
 	}
 }

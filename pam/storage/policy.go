@@ -14,13 +14,13 @@ import (
 func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revision) }
 
 // PutPolicy writes the newest revision of a verified policy. CheckNewest notes that it is the newest.
-func (s *Spool) PutPolicy(chain policy.Chain) error {
+func (s *AgentDir) PutPolicy(chain policy.Chain) error {
 	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
 }
 
 // putRevision writes the per-revision file that releases before 0.5.0 read. It skips this for a long history, which
 // those releases must fetch from the brokers again.
-func (s *Spool) putRevision(chain policy.Chain, revision uint64) error {
+func (s *AgentDir) putRevision(chain policy.Chain, revision uint64) error {
 	if chain.IsLong() {
 		return nil
 	}
@@ -35,13 +35,13 @@ var HistoryFiles = []string{historyDir + "/verified", historyDir + "/verified.co
 // the agent writes, because a pool's token is renewed while the agent runs.
 const enrolledHistory = historyDir + "/enrolled"
 
-func (s *Spool) putHistory(chain policy.Chain) error {
+func (s *AgentDir) putHistory(chain policy.Chain) error {
 	data := policy.Save(chain)
 	return errors.Join(s.Put(data, HistoryFiles[1]), s.Put(data, HistoryFiles[0])) // the copy goes first, so it is never older
 }
 
 // loadHistory returns the first intact copy of the history; the zero Chain if there is none.
-func (s *Spool) loadHistory() (chain policy.Chain, needsRepair bool) {
+func (s *AgentDir) loadHistory() (chain policy.Chain, needsRepair bool) {
 	for i, name := range append(HistoryFiles, enrolledHistory) {
 		data, _ := s.Read(name) // an unreadable file fails in policy.Load
 		if chain, err := policy.Load(data); err == nil {
@@ -53,7 +53,7 @@ func (s *Spool) loadHistory() (chain policy.Chain, needsRepair bool) {
 
 // loadPolicies adds the revisions that only PolicyDir has to the saved history. It sets aside a revision that does not
 // follow, and all after it: the history ends before the gap.
-func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
+func (s *AgentDir) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 	names, err := s.List(PolicyDir)
 	if err != nil {
 		return chain, err
@@ -89,7 +89,7 @@ func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 
 // Policy returns the newest saved policy, and this host's name and labels under it. It changes nothing, so it is safe
 // to call while an agent runs.
-func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
+func (s *AgentDir) Policy() (policy.Chain, broker.Host, error) {
 	enrolment, err := s.LoadEnrolment()
 	if err != nil {
 		return policy.Chain{}, broker.Host{}, err
@@ -114,7 +114,7 @@ func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
 
 // CheckNewest returns an error if the policy is older than one that this host has verified before: a lost file must
 // not give back what a later revision took away.
-func (s *Spool) CheckNewest(chain policy.Chain) error {
+func (s *AgentDir) CheckNewest(chain policy.Chain) error {
 	data, err := s.Read(NewestPolicyFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s.PutJSON(chain.Ref(), NewestPolicyFile)
@@ -140,7 +140,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 }
 
 // HasLostRevisions reports whether this host has verified a later revision than a chain's newest. It changes nothing.
-func (s *Spool) HasLostRevisions(chain policy.Chain) bool {
+func (s *AgentDir) HasLostRevisions(chain policy.Chain) bool {
 	data, _ := s.Read(NewestPolicyFile) // CheckNewest reports read errors
 	var newest statement.PolicyRef
 	return statement.DecodeStrict(data, &newest) == nil && chain.Place(newest) == policy.Ahead

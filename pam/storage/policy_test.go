@@ -26,9 +26,9 @@ func TestALongHistoryIsSmallAndSurvivesDamage(t *testing.T) {
 		}
 	}
 	for _, name := range HistoryFiles {
-		writeSpoolFile(t, s, []byte("x"), name)
+		writeAgentFile(t, s, []byte("x"), name)
 		before := statement.Verifications()
-		if c := loadSpool(t, s); c.PolicyError != nil || c.Chain.Ref() != newest.Ref() {
+		if c := loadAgentDir(t, s); c.PolicyError != nil || c.Chain.Ref() != newest.Ref() {
 			t.Errorf("with %s damaged: revision %d, %v", name, c.Chain.Ref().Revision, c.PolicyError)
 		}
 		if count := statement.Verifications() - before; count > 1 {
@@ -38,7 +38,7 @@ func TestALongHistoryIsSmallAndSurvivesDamage(t *testing.T) {
 
 	must(t, s.PutTime(UnknownHostFile, 1))
 	_, err := s.Enrol(old, machineID, statement.Ed25519, rand.Reader)
-	if c := loadSpool(t, s); err != nil || c.Chain.Ref() != newest.Ref() {
+	if c := loadAgentDir(t, s); err != nil || c.Chain.Ref() != newest.Ref() {
 		t.Errorf("an older token leads to revision %d: %v", c.Chain.Ref().Revision, err)
 	}
 
@@ -51,8 +51,8 @@ func TestALongHistoryIsSmallAndSurvivesDamage(t *testing.T) {
 	if _, err := s.Load(); err == nil || !strings.Contains(err.Error(), "from another host") {
 		t.Errorf("without all copies: %v", err)
 	}
-	writeSpoolFile(t, s, other, HistoryFiles[0])
-	must(t, loadSpool(t, s).PolicyError)
+	writeAgentFile(t, s, other, HistoryFiles[0])
+	must(t, loadAgentDir(t, s).PolicyError)
 }
 
 func TestRevisionsThatAnOlderReleaseSavedAreVerifiedOnce(t *testing.T) {
@@ -60,7 +60,7 @@ func TestRevisionsThatAnOlderReleaseSavedAreVerifiedOnce(t *testing.T) {
 	s := newEnrolled(t, d, io.Discard)
 	newest := withOperators(t, d, "dave", "gwen")
 	must(t, s.PutJSON(newest.Proof(2), PolicyDir, PolicyName(2)))
-	loadSpool(t, s)
+	loadAgentDir(t, s)
 	if history, _ := s.loadHistory(); history.Ref() != newest.Ref() {
 		t.Errorf("the saved history ends at revision %d", history.Ref().Revision)
 	}
@@ -71,7 +71,7 @@ func TestTheHistoryOfAnotherDeploymentIsIgnored(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	must(t, s.putHistory(withOperators(t, brokertest.New(t, nil), "dave", "gwen")))
-	if c := loadSpool(t, s); c.Chain.Ref() != d.Chain.Ref() {
+	if c := loadAgentDir(t, s); c.Chain.Ref() != d.Chain.Ref() {
 		t.Errorf("the host follows %v", c.Chain.Ref())
 	}
 }
@@ -81,8 +81,8 @@ func TestAnAgentThatIsBehindItsTokenStarts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.GrowHistory()
 	s := newEnrolled(t, d, io.Discard)
-	writeSpoolFile(t, s, policy.Save(d.Chain.Until(3)), HistoryFiles[0])
-	if c := loadSpool(t, s); c.Chain.Ref() != d.Chain.Ref() || c.PolicyError != nil {
+	writeAgentFile(t, s, policy.Save(d.Chain.Until(3)), HistoryFiles[0])
+	if c := loadAgentDir(t, s); c.Chain.Ref() != d.Chain.Ref() || c.PolicyError != nil {
 		t.Errorf("revision %d: %v", c.Chain.Ref().Revision, c.PolicyError)
 	}
 }
@@ -92,6 +92,6 @@ func TestAnEnrolmentOfOver8MiBOpens(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
 	d.GrowHistory()
-	writeSpoolFile(t, s, d.HostToken("db1", nil), EnrolmentFile)
-	must(t, loadSpool(t, s).PolicyError)
+	writeAgentFile(t, s, d.HostToken("db1", nil), EnrolmentFile)
+	must(t, loadAgentDir(t, s).PolicyError)
 }

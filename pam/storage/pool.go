@@ -33,7 +33,7 @@ func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside erro
 
 // ReplaceToken gives a host in a pool a new token for that pool. The host keeps its identity and state. Once brokers
 // have accepted its enrolment, it must also keep its name.
-func (s *Spool) ReplaceToken(data []byte) error {
+func (s *AgentDir) ReplaceToken(data []byte) error {
 	old, err := s.LoadEnrolment()
 	if err != nil {
 		return err

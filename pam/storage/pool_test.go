@@ -13,9 +13,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-func enrolWith(t testing.TB, token []byte) *Spool {
+func enrolWith(t testing.TB, token []byte) *AgentDir {
 	t.Helper()
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	_, err := s.Enrol(token, machineID, statement.Ed25519, rand.Reader)
 	must(t, err)
 	return s
@@ -31,7 +31,7 @@ func TestHostOutsideItsPoolKeepsItsLastLabelsAndGrantsNothing(t *testing.T) {
 			doc.Pools = map[statement.PoolName]policy.Pool{"app": pool, "web": doc.Pools["web"]}
 		}), "dave"))
 		must(t, s.PutPolicy(d.Chain))
-		return loadSpool(t, s)
+		return loadAgentDir(t, s)
 	}
 	c := revise(func(p *policy.Pool) { p.Labels = map[string]string{"tier": "db"} })
 	if c.PolicyError != nil || c.Enrolment.Host.Labels["tier"] != "db" {
@@ -93,7 +93,7 @@ func TestATokenIsReplacedOnlyByOneForTheSameHostAndPool(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := openSpool(t, t.TempDir()).ReplaceToken(token); err != ErrNotEnrolled {
+	if err := openAgentDir(t, t.TempDir()).ReplaceToken(token); err != ErrNotEnrolled {
 		t.Errorf("without an enrolment: %v", err)
 	}
 }

@@ -20,7 +20,7 @@ type QueueCopy struct {
 }
 
 // NewQueueCopy returns a copy that has no file yet.
-func (s *Spool) NewQueueCopy() *QueueCopy {
+func (s *AgentDir) NewQueueCopy() *QueueCopy {
 	if s.unsaved.copyDir == "" {
 		return &QueueCopy{}
 	}
@@ -28,7 +28,7 @@ func (s *Spool) NewQueueCopy() *QueueCopy {
 }
 
 // QueueCopies returns the copies that earlier agents left, oldest first. Call it before NewQueueCopy.
-func (s *Spool) QueueCopies() (copies []*QueueCopy) {
+func (s *AgentDir) QueueCopies() (copies []*QueueCopy) {
 	entries, _ := os.ReadDir(s.unsaved.copyDir) // on error, TakeOver has already noted that reports may be lost
 	for _, e := range entries {
 		digits, isQueue := strings.CutPrefix(e.Name(), queuePrefix)

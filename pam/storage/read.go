@@ -16,9 +16,9 @@ import (
 
 // LimitReads makes reads give up on a disk that hangs. Until then they wait, because an agent that is starting has nothing
 // to fall back on, and a disk may be slow during a boot.
-func (s *Spool) LimitReads() { s.limitsReads.Store(true) }
+func (s *AgentDir) LimitReads() { s.limitsReads.Store(true) }
 
-func readDisk[T any](s *Spool, read func() (T, error)) (T, error) {
+func readDisk[T any](s *AgentDir, read func() (T, error)) (T, error) {
 	if !s.limitsReads.Load() {
 		return read()
 	}
@@ -32,7 +32,7 @@ const maxFile = 8 << 20
 const maxHistory = 1 << 30
 
 // Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
-func (s *Spool) Read(parts ...string) ([]byte, error) {
+func (s *AgentDir) Read(parts ...string) ([]byte, error) {
 	path := filepath.Join(parts...)
 	c := s.unsaved.get(path)
 	if c == nil {
@@ -77,7 +77,7 @@ func readFile(path string) ([]byte, error) {
 }
 
 // Has reports whether a file is known to exist, whatever it contains.
-func (s *Spool) Has(parts ...string) bool {
+func (s *AgentDir) Has(parts ...string) bool {
 	path := filepath.Join(parts...)
 	c := s.unsaved.get(path)
 	if c == nil {
@@ -91,7 +91,7 @@ func (s *Spool) Has(parts ...string) bool {
 }
 
 // List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
-func (s *Spool) List(dir string) ([]string, error) {
+func (s *AgentDir) List(dir string) ([]string, error) {
 	changes := s.unsaved.below(dir + "/") // first, so that a file that Retry saves meanwhile is not missed
 	names, err := s.listDisk(dir)
 	if err != nil && (len(changes) == 0 || !errors.Is(err, fs.ErrNotExist)) {
@@ -111,7 +111,7 @@ func (s *Spool) List(dir string) ([]string, error) {
 	return names, nil
 }
 
-func (s *Spool) listDisk(dir string) (names []string, err error) {
+func (s *AgentDir) listDisk(dir string) (names []string, err error) {
 	version := s.known.version()
 	entries, err := readDisk(s, func() ([]fs.DirEntry, error) { return os.ReadDir(s.Path(dir)) })
 	if errors.Is(err, ErrHung) {

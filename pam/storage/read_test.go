@@ -42,7 +42,7 @@ func TestWaiterStartsNoCallWhileOneHangs(t *testing.T) {
 }
 
 // wantFile checks what Read and Has say about a file: its content, "missing", or "unknown".
-func wantFile(t *testing.T, s *Spool, path, want string) {
+func wantFile(t *testing.T, s *AgentDir, path, want string) {
 	t.Helper()
 	data, err := s.Read(path)
 	got := string(data)
@@ -56,7 +56,7 @@ func wantFile(t *testing.T, s *Spool, path, want string) {
 	}
 }
 
-func wantList(t *testing.T, s *Spool, dir string, want ...string) {
+func wantList(t *testing.T, s *AgentDir, dir string, want ...string) {
 	t.Helper()
 	if got, err := s.List(dir); err != nil || !slices.Equal(got, want) {
 		t.Errorf("%s has %q, %v; want %q", dir, got, err, want)
@@ -64,7 +64,7 @@ func wantList(t *testing.T, s *Spool, dir string, want ...string) {
 }
 
 func TestHungDiskIsReadAsItLastWas(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	must(t, s.Put([]byte("a"), "read"), s.Put([]byte("b"), "unread"), s.Put([]byte("c"), "reports/unread"))
 	occupy(t, s.Path("unreadable"))
 	wantFile(t, s, "read", "a")
@@ -105,7 +105,7 @@ func TestHungDiskIsReadAsItLastWas(t *testing.T) {
 }
 
 func TestRememberedReportsAreBounded(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	large := make([]byte, maxKnown)
 	for range 2 {
 		s.Keep([]byte("other"), ContactFile)
@@ -119,7 +119,7 @@ func TestRememberedReportsAreBounded(t *testing.T) {
 }
 
 func TestSlowReadDoesNotReplaceALaterWrite(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	wantList(t, s, ReportDir)
 	before := s.known.version()
 	s.Keep([]byte("new"), "reports/1")
@@ -133,7 +133,7 @@ func TestSlowReadDoesNotReplaceALaterWrite(t *testing.T) {
 func TestLoadFailsIfAHungDiskHidesAFile(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
 	must(t, s.Put(nil, TombstoneDir, machineID.String()+".json"))
-	loadSpool(t, s)
+	loadAgentDir(t, s)
 	s.LimitReads()
 	defer hang(t, &s.reads)()
 	if _, err := s.Load(); !errors.Is(err, ErrHung) {
@@ -142,7 +142,7 @@ func TestLoadFailsIfAHungDiskHidesAFile(t *testing.T) {
 }
 
 func TestOnlyRegularFilesOfLimitedSizeAreRead(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	must(t, s.Put(nil, "largest"), os.Truncate(s.Path("largest"), maxFile), os.Symlink("largest", s.Path("link")),
 		s.Put(nil, "larger"), os.Truncate(s.Path("larger"), maxFile+1))
 	for name, want := range map[string]bool{"largest": true, "larger": false, "link": false} {

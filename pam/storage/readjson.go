@@ -3,7 +3,7 @@ package storage
 import "pim-ssh/broker/statement"
 
 // ReadJSON strictly decodes a file that PutJSON wrote. After an error, into may be partly filled.
-func (s *Spool) ReadJSON(into any, parts ...string) error {
+func (s *AgentDir) ReadJSON(into any, parts ...string) error {
 	data, err := s.Read(parts...)
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFi
 
 // filesReplacedBy returns the files to delete for a new enrolment. Within one deployment, the policy and a newer epoch
 // are kept, so that an old token cannot give back access that a later revision or restore removed.
-func (s *Spool) filesReplacedBy(e Enrolment) []string {
+func (s *AgentDir) filesReplacedBy(e Enrolment) []string {
 	if !s.holdsSameChain(e.Chain) {
 		return append([]string{NewestPolicyFile, EpochFile, PolicyDir, historyDir}, hostFiles...)
 	}
@@ -52,7 +52,7 @@ func (s *Spool) filesReplacedBy(e Enrolment) []string {
 
 // holdsSameChain reports whether the stored policy and a chain agree as far as both go. They do not if the chain is of
 // another deployment, or the other side of a fork.
-func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
+func (s *AgentDir) holdsSameChain(chain policy.Chain) (same bool) {
 	if history, _ := s.loadHistory(); history.Ref().Revision > 0 {
 		return history.Place(chain.Ref()) == policy.Known || chain.Place(history.Ref()) == policy.Known
 	}
@@ -74,8 +74,8 @@ func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
 // interrupted call can be repeated. Queued reports cannot be sent under another identity, so they move to a directory
 // unsent-TIME, and the new enrolment's numbers begin with a gap. That step is skipped if the brokers never accepted the
 // host, since it then had no grants to report on.
-func (s *Spool) removeHostFiles(names []string) error {
-	if err := s.forgetReportedEntries(); err != nil {
+func (s *AgentDir) removeHostFiles(names []string) error {
+	if err := s.forgetReportedBreakglass(); err != nil {
 		return err
 	}
 
@@ -97,7 +97,7 @@ func (s *Spool) removeHostFiles(names []string) error {
 		}
 	}
 
-	_, err := NewSpool(s.dir, s.log, s.now)
+	_, err := NewAgentDir(s.dir, s.log, s.now)
 	if err == nil && len(lost) > 0 {
 		err = s.PutNumber(sequenceFile, uint64(len(lost)))
 	}
@@ -106,7 +106,7 @@ func (s *Spool) removeHostFiles(names []string) error {
 
 // loadRemoval reads why this host was removed; nil when it was not. A removal that cannot be read still counts. One
 // for another identity is set aside: it is from an earlier enrolment of this machine.
-func (s *Spool) loadRemoval(identity crypto.Signer) error {
+func (s *AgentDir) loadRemoval(identity crypto.Signer) error {
 	proof, err := s.ReadProof(RemovalFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -133,17 +133,17 @@ func (s *Spool) loadRemoval(identity crypto.Signer) error {
 const UnknownHostFile = "unknown-host"
 
 // MayEnrolAgain reports whether this host is already enrolled but may enrol with a new token.
-func (s *Spool) MayEnrolAgain() bool {
+func (s *AgentDir) MayEnrolAgain() bool {
 	return s.Has(EnrolmentFile) && (s.Has(RemovalFile) || s.Has(UnknownHostFile))
 }
 
-// forgetReportedEntries makes a host that the brokers do not know report all its break-glass and console sessions
+// forgetReportedBreakglass makes a host that the brokers do not know report all its break-glass and console sessions
 // again. The brokers have none of them, and the queued reports are signed with the old identity.
-func (s *Spool) forgetReportedEntries() error {
+func (s *AgentDir) forgetReportedBreakglass() error {
 	if !s.Has(UnknownHostFile) {
 		return nil
 	}
-	if err := errors.Join(os.RemoveAll(s.Path(EntriesFile)), os.RemoveAll(s.Path(submittedDir))); err != nil {
+	if err := errors.Join(os.RemoveAll(s.Path(BreakglassFile)), os.RemoveAll(s.Path(submittedDir))); err != nil {
 		return fmt.Errorf("state directory: %w", err)
 	}
 	return nil

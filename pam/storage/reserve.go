@@ -21,12 +21,12 @@ const (
 )
 
 // Reserve reserves disk space for saving the ends of grants, or less if the disk is nearly full.
-func (s *Spool) Reserve() {
+func (s *AgentDir) Reserve() {
 	_ = s.write(func() error { s.reserve(); return nil }) // on failure, Retry reserves it later
 }
 
 // reserve is Reserve for a caller that holds s.writing.
-func (s *Spool) reserve() {
+func (s *AgentDir) reserve() {
 	var err error
 	for size := int64(reserveSize); size >= MinReserve; size /= 2 {
 		if err = reserve.Placeholder(s.Path(reserveFile)).Grow(size); !IsFull(err) {
@@ -39,11 +39,11 @@ func (s *Spool) reserve() {
 }
 
 // ReservedBytes returns how much reserved space is left.
-func (s *Spool) ReservedBytes() int64 { return reserve.Placeholder(s.Path(reserveFile)).Size() }
+func (s *AgentDir) ReservedBytes() int64 { return reserve.Placeholder(s.Path(reserveFile)).Size() }
 
 // withReserve retries a write while the disk is full, freeing more of the reserved space each time. The caller holds
 // s.writing.
-func (s *Spool) withReserve(write func() error) error {
+func (s *AgentDir) withReserve(write func() error) error {
 	err := write()
 	for IsFull(err) && s.ReservedBytes() > 0 {
 		s.needsReserve.Store(true)

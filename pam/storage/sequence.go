@@ -24,7 +24,7 @@ const unusedFile = "unused"
 
 // BeginReports calls TakeOver, marks the disk as in use, and leaves a gap in the numbers if any report may be lost. Only
 // the agent calls it, before it makes a report.
-func (s *Spool) BeginReports(runDir string) error {
+func (s *AgentDir) BeginReports(runDir string) error {
 	if err := s.TakeOver(runDir); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (s *Spool) BeginReports(runDir string) error {
 }
 
 // resumeNumbers finds the last number that was used, and gives back those that a killed agent had only reserved.
-func (s *Spool) resumeNumbers() {
+func (s *AgentDir) resumeNumbers() {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
 	saved, _ := s.ReadNumber(sequenceFile) // lastUsed handles a damaged file
@@ -65,7 +65,7 @@ func (s *Spool) resumeNumbers() {
 }
 
 // noteUnused updates unusedFile. The caller holds s.numbering.
-func (s *Spool) noteUnused(reserved uint64) {
+func (s *AgentDir) noteUnused(reserved uint64) {
 	if s.unsaved.copyDir == "" {
 		return
 	}
@@ -95,7 +95,7 @@ func dropOtherCopies(runDir, own string) (lost uint64) {
 }
 
 // EndReports tells the next agent that nothing is lost, if everything is on disk. No change may follow it.
-func (s *Spool) EndReports() {
+func (s *AgentDir) EndReports() {
 	s.Retry()
 	others := s.unsaved.below("")
 	delete(others, reportingFile)
@@ -110,7 +110,7 @@ func (s *Spool) EndReports() {
 
 // NextSequence returns the number of the next report. It saves the number first, so that a power cut can lose a number but
 // never use one twice. It reserves as many numbers at a time as reports are about to be written. NoteUsed must follow.
-func (s *Spool) NextSequence(reports int) uint64 {
+func (s *AgentDir) NextSequence(reports int) uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
 	if s.lastUsed() == s.reservedNumber {
@@ -123,14 +123,14 @@ func (s *Spool) NextSequence(reports int) uint64 {
 
 // NoteUsed notes in /run that the number from NextSequence is used, in case the agent restarts. Until it is called, the
 // report's file is the only evidence of that, and must not be removed.
-func (s *Spool) NoteUsed() {
+func (s *AgentDir) NoteUsed() {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
 	s.noteUnused(s.reservedNumber)
 }
 
 // SkipSequence leaves out numbers, so that brokers see a gap.
-func (s *Spool) SkipSequence(numbers uint64) {
+func (s *AgentDir) SkipSequence(numbers uint64) {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
 	s.usedNumber = s.lastUsed() + numbers
@@ -141,14 +141,14 @@ func (s *Spool) SkipSequence(numbers uint64) {
 }
 
 // LastSequence returns the number that was used last, or that an earlier process may have used.
-func (s *Spool) LastSequence() uint64 {
+func (s *AgentDir) LastSequence() uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
 	return s.lastUsed()
 }
 
 // CachedSequence is LastSequence for a caller that polls. It reads the disk only until it knows a number.
-func (s *Spool) CachedSequence() uint64 {
+func (s *AgentDir) CachedSequence() uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
 	if s.usedNumber > 0 {
@@ -158,7 +158,7 @@ func (s *Spool) CachedSequence() uint64 {
 }
 
 // lastUsed is LastSequence for a caller that holds s.numbering.
-func (s *Spool) lastUsed() uint64 {
+func (s *AgentDir) lastUsed() uint64 {
 	if s.usedNumber < s.reservedNumber {
 		return s.usedNumber
 	}
@@ -175,14 +175,14 @@ func (s *Spool) lastUsed() uint64 {
 
 // reserveUpTo saves the highest number that may be used. On a full disk it occasionally uses the reserved space, so
 // that the saved number is never as much as UnknownNumbers behind.
-func (s *Spool) reserveUpTo(number uint64) {
+func (s *AgentDir) reserveUpTo(number uint64) {
 	const step = UnknownNumbers / 2
 	s.keep(sequenceFile, change{data: fmt.Appendln(nil, number), mayUseReserve: number/step != s.reservedNumber/step})
 	s.reservedNumber = number
 }
 
 // highestWaiting returns the highest number in the name of a report's file.
-func (s *Spool) highestWaiting() (highest uint64) {
+func (s *AgentDir) highestWaiting() (highest uint64) {
 	names, _ := s.List(ReportDir) // pam/report gets the same error
 	for _, name := range names {
 		number, _ := strconv.ParseUint(name[:min(len(name), 16)], 10, 64)

@@ -15,7 +15,7 @@ import (
 
 // It changes a limit of the whole process, so it must not run in parallel.
 func TestAFileIsNotDamagedBecauseFileDescriptorsRanOut(t *testing.T) {
-	s, err := NewSpool(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
+	s, err := NewAgentDir(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestThreatAShortageDoesNotLoseTheNewestTime(t *testing.T) {
 	if c, err := s.Load(); !errors.Is(err, unix.EMFILE) {
 		t.Errorf("got the newest time %s and the error %v", c.NewestTime, err)
 	}
-	if c := loadSpool(t, s); c.NewestTime != newest {
+	if c := loadAgentDir(t, s); c.NewestTime != newest {
 		t.Errorf("after the shortage, the newest time is %s", c.NewestTime)
 	}
 }

@@ -25,17 +25,17 @@ func TestWritesToAReadOnlyDiskFail(t *testing.T) {
 	dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: brokertest.Now()}
 	token := d.ByKey("app-1").File(t)
 	original := enrolWith(t, token)
-	enrolled := copySpool(t, original, disk.Dir+"/enrolled")
-	bare := openSpool(t, disk.Dir+"/bare")
-	ended := copySpool(t, original, disk.Dir+"/ended")
-	forked := copySpool(t, original, disk.Dir+"/forked")
+	enrolled := copyAgentDir(t, original, disk.Dir+"/enrolled")
+	bare := openAgentDir(t, disk.Dir+"/bare")
+	ended := copyAgentDir(t, original, disk.Dir+"/ended")
+	forked := copyAgentDir(t, original, disk.Dir+"/forked")
 	must(t, ended.PutDossier(dossier, nil), forked.PutPolicy(one), forked.PutJSON(two.Proofs()[1], PolicyDir, "9"))
-	openSpool(t, disk.Dir+"/open")
+	openAgentDir(t, disk.Dir+"/open")
 	must(t, os.Chmod(disk.Dir+"/open", 0o777))
 	disk.MakeReadOnly()
 
-	openSpool(t, enrolled.dir) // the agent still starts
-	_, openErr := NewSpool(disk.Dir+"/open", bare.log, time.Now)
+	openAgentDir(t, enrolled.dir) // the agent still starts
+	_, openErr := NewAgentDir(disk.Dir+"/open", bare.log, time.Now)
 	_, endedErr := ended.Load()
 	_, forkedErr := forked.Load()
 	for name, err := range map[string]error{

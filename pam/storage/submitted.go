@@ -26,7 +26,7 @@ const submittedFormat = "%08d-%020d.json"
 func (r LogPosition) fileName() string { return fmt.Sprintf(submittedFormat, r.Epoch, r.Index) }
 
 // PutSubmitted saves a report that brokers have accepted.
-func (s *Spool) PutSubmitted(at LogPosition, report statement.Proof) error {
+func (s *AgentDir) PutSubmitted(at LogPosition, report statement.Proof) error {
 	data, err := json.Marshal(report)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (s *Spool) PutSubmitted(at LogPosition, report statement.Proof) error {
 }
 
 // ListSubmitted lists what PutSubmitted saved, the oldest first.
-func (s *Spool) ListSubmitted() ([]LogPosition, error) {
+func (s *AgentDir) ListSubmitted() ([]LogPosition, error) {
 	names, err := s.List(submittedDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -59,7 +59,7 @@ func (s *Spool) ListSubmitted() ([]LogPosition, error) {
 }
 
 // ReadSubmitted reads a report that PutSubmitted saved.
-func (s *Spool) ReadSubmitted(at LogPosition) (report statement.Report, err error) {
+func (s *AgentDir) ReadSubmitted(at LogPosition) (report statement.Report, err error) {
 	proof, err := s.ReadProof(submittedDir, at.fileName())
 	if err == nil {
 		err = statement.DecodeStrict(proof.Payload, &report)
@@ -68,6 +68,6 @@ func (s *Spool) ReadSubmitted(at LogPosition) (report statement.Report, err erro
 }
 
 // DropSubmitted removes a report that PutSubmitted saved.
-func (s *Spool) DropSubmitted(at LogPosition) {
+func (s *AgentDir) DropSubmitted(at LogPosition) {
 	s.Discard(submittedDir, at.fileName())
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestOnlyTheNewestSubmittedReportsAreKept(t *testing.T) {
-	s, err := NewSpool(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
+	s, err := NewAgentDir(t.TempDir(), slog.New(slog.DiscardHandler), time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,13 +27,13 @@ func TestOnlyTheNewestSubmittedReportsAreKept(t *testing.T) {
 }
 
 func TestSubmittedReportsAreReadBack(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	at := LogPosition{Epoch: 1, Index: 2}
 	if _, err := s.ReadSubmitted(at); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("before it was saved: %v", err)
 	}
 	must(t, s.PutSubmitted(at, statement.Proof{Payload: []byte(`{"session":"s-1"}`), Signatures: [][]byte{{1}}}))
-	writeSpoolFile(t, s, nil, submittedDir, "1-2.json")
+	writeAgentFile(t, s, nil, submittedDir, "1-2.json")
 	if all, err := s.ListSubmitted(); err != nil || len(all) != 1 {
 		t.Errorf("beside a stray file: %v, %v", all, err)
 	}

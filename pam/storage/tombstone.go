@@ -56,7 +56,7 @@ func (how EndedHow) PastTense() string {
 
 // PutTombstone ends the grant of a request permanently. On a full disk it uses the reserved space. If that fails too,
 // as when there are no inodes, it deletes the grant proof, so that a later agent cannot open the grant from disk.
-func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
+func (s *AgentDir) PutTombstone(request statement.Hash, t Tombstone) error {
 	path := filepath.Join(TombstoneDir, request.String()+".json")
 	err := s.PutJSON(t, path)
 	if !s.IsSaved(path) && IsFull(s.Failure()) {
@@ -67,7 +67,7 @@ func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
 }
 
 // loadTombstones reads all tombstones. The file name is enough: a damaged tombstone still ends its grant.
-func (s *Spool) loadTombstones() (map[statement.Hash]Tombstone, error) {
+func (s *AgentDir) loadTombstones() (map[statement.Hash]Tombstone, error) {
 	names, err := s.List(TombstoneDir)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (s *Spool) loadTombstones() (map[statement.Hash]Tombstone, error) {
 	return found, nil
 }
 
-func (s *Spool) readTombstone(name string) Tombstone {
+func (s *AgentDir) readTombstone(name string) Tombstone {
 	var t Tombstone
 	data, err := s.Read(TombstoneDir, name)
 	if err == nil {
@@ -100,7 +100,7 @@ func (s *Spool) readTombstone(name string) Tombstone {
 
 // addTombstones writes a tombstone for every grant proof that is marked as ended, because a broker could send the proof
 // again without that mark. On a host that was removed, it ends every grant.
-func (s *Spool) addTombstones(c Contents) error {
+func (s *AgentDir) addTombstones(c Contents) error {
 	for _, d := range c.Dossiers {
 		request := d.Request.Hash()
 		_, known := c.Tombstones[request]
@@ -124,7 +124,7 @@ func (s *Spool) addTombstones(c Contents) error {
 
 // addSpans gives each tombstone the span of its grant proof, if that is still there. One without any span gets the
 // widest.
-func (s *Spool) addSpans(c Contents) {
+func (s *AgentDir) addSpans(c Contents) {
 	for request, t := range c.Tombstones {
 		if d, held := c.Dossiers[broker.StemOf(request)]; held {
 			t.Span = d.Span()

@@ -48,25 +48,25 @@ func removesAccess(path string) bool {
 }
 
 // Keep replaces a file, and keeps the change in memory if the disk fails. The caller must sync the directory.
-func (s *Spool) Keep(data []byte, parts ...string) {
+func (s *AgentDir) Keep(data []byte, parts ...string) {
 	s.keepUnsynced(filepath.Join(parts...), change{data: data})
 }
 
 // Discard removes a file. If the disk refuses, it hides the file until Retry succeeds.
-func (s *Spool) Discard(parts ...string) { s.keep(filepath.Join(parts...), change{isRemoved: true}) }
+func (s *AgentDir) Discard(parts ...string) { s.keep(filepath.Join(parts...), change{isRemoved: true}) }
 
-func (s *Spool) keep(path string, c change) {
+func (s *AgentDir) keep(path string, c change) {
 	s.stage(path, c)
 	_ = s.writes.Do(func() error { return s.save(path, true) }) // errors are reported through Failure
 }
 
-func (s *Spool) keepUnsynced(path string, c change) {
+func (s *AgentDir) keepUnsynced(path string, c change) {
 	s.stage(path, c)
 	_ = s.writes.Do(func() error { return s.save(path, false) }) // errors are reported through Failure
 }
 
 // Rename renames a file. It fails only if the file cannot be read.
-func (s *Spool) Rename(dir, from, to string) error {
+func (s *AgentDir) Rename(dir, from, to string) error {
 	from = filepath.Join(dir, from)
 	to = filepath.Join(dir, to)
 	data, err := s.Read(from) // read first, because a move that times out may still happen
@@ -80,7 +80,7 @@ func (s *Spool) Rename(dir, from, to string) error {
 var errUnsaved = errors.New("the file is not on disk yet")
 
 // move renames a file on disk, unless either name has an unsaved change.
-func (s *Spool) move(from, to string) error {
+func (s *AgentDir) move(from, to string) error {
 	return s.write(func() error {
 		s.unsaved.setBusy(to)
 		if !s.IsSaved(from) || !s.IsSaved(to) {
@@ -95,7 +95,7 @@ func (s *Spool) move(from, to string) error {
 }
 
 // Sync returns when the names of the files that Keep has written into a directory are on disk.
-func (s *Spool) Sync(dir string) {
+func (s *AgentDir) Sync(dir string) {
 	err := s.write(func() error { return atomicfile.SyncDir(s.Path(dir)) })
 	if err != nil && !errors.Is(err, ErrHung) && !s.HasUnsaved() {
 		s.log.Error("cannot sync the state directory; a crash may lose reports", "error", err)
@@ -103,7 +103,7 @@ func (s *Spool) Sync(dir string) {
 }
 
 // write runs a change to the disk while no other runs, and waits for it only briefly.
-func (s *Spool) write(change func() error) error {
+func (s *AgentDir) write(change func() error) error {
 	return s.writes.Do(func() error {
 		defer s.lockDisk("")()
 		return change()
@@ -111,7 +111,7 @@ func (s *Spool) write(change func() error) error {
 }
 
 // lockDisk locks s.writing, and marks the disk as busy until unlock is called.
-func (s *Spool) lockDisk(path string) (unlock func()) {
+func (s *AgentDir) lockDisk(path string) (unlock func()) {
 	s.writing.Lock()
 	s.unsaved.setBusy(path)
 	return func() {
@@ -124,10 +124,12 @@ func (s *Spool) lockDisk(path string) (unlock func()) {
 }
 
 // IsSaved reports whether the disk has the newest change of a file.
-func (s *Spool) IsSaved(parts ...string) bool { return s.unsaved.get(filepath.Join(parts...)) == nil }
+func (s *AgentDir) IsSaved(parts ...string) bool {
+	return s.unsaved.get(filepath.Join(parts...)) == nil
+}
 
 // stage makes a change in memory and in /run.
-func (s *Spool) stage(path string, c change) {
+func (s *AgentDir) stage(path string, c change) {
 	u := &s.unsaved
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -147,7 +149,7 @@ func (s *Spool) stage(path string, c change) {
 }
 
 // save writes the newest change of a file to the disk, however long that takes.
-func (s *Spool) save(path string, syncsDir bool) error {
+func (s *AgentDir) save(path string, syncsDir bool) error {
 	defer s.lockDisk(path)()
 	u := &s.unsaved
 	c := u.get(path)
@@ -192,7 +194,7 @@ func (s *Spool) save(path string, syncsDir bool) error {
 	return nil
 }
 
-func (s *Spool) removeFile(path string, syncsDir bool) error {
+func (s *AgentDir) removeFile(path string, syncsDir bool) error {
 	_, err := os.Lstat(s.Path(path))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -205,7 +207,7 @@ func (s *Spool) removeFile(path string, syncsDir bool) error {
 	return atomicfile.RemoveNoSync(s.Path(path))
 }
 
-func (s *Spool) writeFile(path string, data []byte, syncsDir bool) error {
+func (s *AgentDir) writeFile(path string, data []byte, syncsDir bool) error {
 	if err := s.checkSameEnrolment(); err != nil {
 		return err
 	}
@@ -227,7 +229,7 @@ func (s *Spool) writeFile(path string, data []byte, syncsDir bool) error {
 var ErrNewEnrolment = errors.New("the state directory belongs to a new enrolment, which the running agent does not use")
 
 // checkSameEnrolment keeps a running agent from writing its files after the host was enrolled again.
-func (s *Spool) checkSameEnrolment() error {
+func (s *AgentDir) checkSameEnrolment() error {
 	if s.unsaved.copyDir == "" {
 		return nil
 	}

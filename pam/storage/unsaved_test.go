@@ -39,7 +39,7 @@ func TestRefusedChangesAreReadFromMemoryAndSavedLater(t *testing.T) {
 	must(t, os.RemoveAll(s.Path("reports/3")))
 	s.Retry()
 	must(t, s.Put(nil, "other"), s.Failure(), s.save("other", true)) // Retry and a writer may both save a change
-	wantFile(t, openSpool(t, s.dir), "reports/1", "new")
+	wantFile(t, openAgentDir(t, s.dir), "reports/1", "new")
 	if log := journal.String(); strings.Count(log, "\n") != 2 || !strings.Contains(log, "cannot write") ||
 		!strings.Contains(log, "can be written again") {
 		t.Errorf("want one failure and one recovery:\n%s", log)
@@ -47,21 +47,21 @@ func TestRefusedChangesAreReadFromMemoryAndSavedLater(t *testing.T) {
 }
 
 func TestUnsavedFilesAreListedWithoutTheirDirectory(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	defer hang(t, &s.writes)()
 	s.Keep(nil, "new/1")
 	wantList(t, s, "new", "1")
-	writeSpoolFile(t, s, nil, "new")
+	writeAgentFile(t, s, nil, "new")
 	if _, err := s.List("new"); err == nil {
 		t.Error("a directory that cannot be read was listed")
 	}
 }
 
 func TestFileThatComesAndGoesWhileTheDiskHangsLeavesNothing(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	s.Keep(nil, "reports/saved")
 	wantList(t, s, ReportDir, "saved")
-	writeSpoolFile(t, s, nil, "reports/foreign")
+	writeAgentFile(t, s, nil, "reports/foreign")
 	resume := hang(t, &s.writes)
 	s.unsaved.setBusy("reports/busy")
 	for _, path := range []string{"reports/new", "reports/saved", "reports/busy"} {
@@ -76,12 +76,12 @@ func TestFileThatComesAndGoesWhileTheDiskHangsLeavesNothing(t *testing.T) {
 	}
 	resume()
 	s.Retry()
-	wantList(t, openSpool(t, s.dir), ReportDir, "twice")
+	wantList(t, openAgentDir(t, s.dir), ReportDir, "twice")
 }
 
 func TestRenameMovesTheNewestContent(t *testing.T) {
 	for _, unsaved := range []string{"neither", "from", "to"} {
-		s := openSpool(t, t.TempDir())
+		s := openAgentDir(t, t.TempDir())
 		s.Keep([]byte("from"), "reports/from")
 		want := "from"
 		if unsaved != "neither" {
@@ -107,12 +107,12 @@ func TestTombstoneStaysOnDiskUntilItsReplacementIsSaved(t *testing.T) {
 	must(t, s.Put(nil, ForgottenFile))
 	refusal := s.Failure()
 	s.Discard(path)
-	if !openSpool(t, s.dir).Has(path) || s.Failure() != refusal {
+	if !openAgentDir(t, s.dir).Has(path) || s.Failure() != refusal {
 		t.Errorf("it is gone, or the failure is now %v", s.Failure())
 	}
 	repair()
 	s.Retry()
-	if openSpool(t, s.dir).Has(path) {
+	if openAgentDir(t, s.dir).Has(path) {
 		t.Error("it stays after that")
 	}
 }
@@ -122,7 +122,7 @@ func TestAgentWritesNothingIntoANewEnrolment(t *testing.T) {
 	for _, isEnrolled := range []bool{false, true} {
 		must(t, os.RemoveAll(s.Path(identityFile)))
 		if isEnrolled {
-			writeSpoolFile(t, s, []byte("another key"), identityFile)
+			writeAgentFile(t, s, []byte("another key"), identityFile)
 		}
 		must(t, s.Put(nil, "file"))
 		if s.IsSaved("file") || errors.Is(s.Failure(), ErrNewEnrolment) != isEnrolled {
@@ -132,7 +132,7 @@ func TestAgentWritesNothingIntoANewEnrolment(t *testing.T) {
 }
 
 func TestFailedSyncIsLoggedUnlessTheDiskIsKnownToFail(t *testing.T) {
-	s := openSpool(t, t.TempDir())
+	s := openAgentDir(t, t.TempDir())
 	var journal strings.Builder
 	s.log = slog.New(slog.NewTextHandler(&journal, nil))
 	s.Sync("missing")
@@ -152,7 +152,7 @@ func TestEndsAreSavedOnAFullDisk(t *testing.T) {
 	}
 	d := brokertest.New(t, nil).Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	tombstone := TombstoneDir + "/" + d.Request.Hash().String() + ".json"
-	start := func() (*Spool, mounttest.Disk) {
+	start := func() (*AgentDir, mounttest.Disk) {
 		disk := mounttest.NewDisk(t, 1)
 		s := startAgent(t, disk.Dir+"/host", t.TempDir())
 		must(t, s.PutDossier(d, nil))

@@ -44,8 +44,8 @@ func newAskedHost(t *testing.T, edit func(*policy.Document)) *askedHost {
 	s := &askedHost{m: hosttest.NewMachine(t, brokertest.New(t, edit))}
 	s.m.Enforce()
 	s.m.Clock.Stop()
-	s.agent = agenttest.New(s.m, func(l *ledger.Ledger, files *storage.Spool) (_ agenttest.Reporter, err error) {
-		s.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: s.m.Clock.Clock(), Log: s.m.Log.Logger()})
+	s.agent = agenttest.New(s.m, func(l *ledger.Ledger, files *storage.AgentDir) (_ agenttest.Reporter, err error) {
+		s.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, Clock: s.m.Clock.Clock(), Log: s.m.Log.Logger()})
 		return s.reporter, err
 	})
 	if err := s.agent.TakeBeat(); err != nil {
@@ -121,7 +121,7 @@ func TestRequestIsAllowedOnceGranted(t *testing.T) {
 	if got := alice.Ask(s.asks, other); got.Allow {
 		t.Error("allowed what no rule of the grant names")
 	}
-	if err := s.m.Spool().PutTombstone(granted.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := s.m.AgentDir().PutTombstone(granted.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	s.agent.Reload()

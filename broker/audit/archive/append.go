@@ -25,8 +25,8 @@ var ErrTaken = errors.New("the file already exists with different content")
 // and begin with the events already archived. Each file is verified against the checkpoint before it is written, and
 // read back afterwards. If another writer closes the period first, the archive keeps that writer's period, which may
 // end elsewhere.
-func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.Signed, size uint64) error {
-	w, p, err := a.begin(record, signed, size, false)
+func (a *Archive) Append(ctx context.Context, auditLog audit.Source, signed audit.Signed, size uint64) error {
+	w, p, err := a.begin(auditLog, signed, size, false)
 	if err != nil {
 		return err
 	}
@@ -50,12 +50,12 @@ func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.
 	return w.finish(ctx, p, c, files)
 }
 
-func (a *Archive) begin(record audit.Source, signed audit.Signed, size uint64, isLost bool) (writer, Period, error) {
+func (a *Archive) begin(auditLog audit.Source, signed audit.Signed, size uint64, isLost bool) (writer, Period, error) {
 	before := a.Newest()
 	if size <= before.Size || (size-before.Size > maxSpan && !isLost) {
 		return writer{}, Period{}, fmt.Errorf("a period cannot span the events %d to %d", before.Size, size)
 	}
-	return writer{a, tiles.Cached(record, audit.Width), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),
+	return writer{a, tiles.Cached(auditLog, audit.Width), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),
 		Number: before.Number + 1, First: before.Size, Lost: isLost, LogHead: statement.LogHead{Size: size},
 		Checkpoint: string(signed.Text)}, nil
 }
@@ -63,14 +63,14 @@ func (a *Archive) begin(record audit.Source, signed audit.Signed, size uint64, i
 // writer writes one period.
 type writer struct {
 	*Archive
-	record audit.Source
-	head   statement.LogHead
-	sums   sums
+	auditLog audit.Source
+	head     statement.LogHead
+	sums     sums
 }
 
 // copy copies a period's bundles and tiles into the archive, and calls take with each event as it was read back.
 func (w writer) copy(ctx context.Context, p Period, take func(leaf []byte) error) error {
-	for paths := range slices.Chunk(p.recordFiles(), atOnce) {
+	for paths := range slices.Chunk(p.auditLogFiles(), atOnce) {
 		if err := w.copySome(ctx, paths, take); err != nil {
 			return err
 		}
@@ -81,9 +81,9 @@ func (w writer) copy(ctx context.Context, p Period, take func(leaf []byte) error
 func (w writer) copySome(ctx context.Context, paths []string, take func(leaf []byte) error) error {
 	stored := make([][]byte, len(paths))
 	err := forEach(len(paths), func(i int) error {
-		data, err := w.record(paths[i])
+		data, err := w.auditLog(paths[i])
 		if err == nil {
-			err = tiles.CheckFile(w.record, w.head, paths[i], data)
+			err = tiles.CheckFile(w.auditLog, w.head, paths[i], data)
 		}
 		if err == nil {
 			stored[i], err = w.put(ctx, storedName(paths[i]), data)
@@ -113,7 +113,7 @@ func (w writer) copySome(ctx context.Context, paths []string, take func(leaf []b
 
 // finish writes the files that are derived from the events, and then the manifest.
 func (w writer) finish(ctx context.Context, p Period, c *carryover.Carryover, files map[string][]byte) error {
-	proof, err := tlog.ProveTree(int64(w.head.Size), int64(p.Size), audit.ProvenHashes(w.head, w.record))
+	proof, err := tlog.ProveTree(int64(w.head.Size), int64(p.Size), audit.ProvenHashes(w.head, w.auditLog))
 	if err != nil {
 		return err
 	}

@@ -184,8 +184,8 @@ func (a *Archive) CheckHas(dropped uint64) error {
 
 // CheckAgrees returns audit.ErrForked unless an audit log begins with the archived events. It ignores periods that end
 // after head.
-func (a *Archive) CheckAgrees(record audit.Source, head statement.LogHead) error {
-	return audit.Extends(record, a.Within(head.Size).LogHead, head)
+func (a *Archive) CheckAgrees(auditLog audit.Source, head statement.LogHead) error {
+	return audit.Extends(auditLog, a.Within(head.Size).LogHead, head)
 }
 
 // Source returns a source of the archive's bundles and full tiles. It does not verify them. Its errors are Damage.

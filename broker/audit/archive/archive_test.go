@@ -200,9 +200,9 @@ func TestAppendIsSafeToRepeat(t *testing.T) {
 		a, err := Open(t.Context(), placeAt(t, dir), m.Chain)
 		must(t, err)
 		err = a.Append(t.Context(), func(name string) ([]byte, error) {
-			data, err := m.record.Source(name)
+			data, err := m.auditLog.Source(name)
 			return bytes.Replace(data, []byte(`"host":"web1"`), []byte(`"host":"web2"`), 1), err
-		}, m.record.Signed, m.ends[0])
+		}, m.auditLog.Signed, m.ends[0])
 		if err == nil || slices.Contains(allFiles(t, dir), "tile/entries/000.gz") {
 			t.Errorf("got %v, and the files %q", err, allFiles(t, dir))
 		}
@@ -237,7 +237,7 @@ func TestPeriodsEndWithTheirMonthOrSize(t *testing.T) {
 func TestAPeriodHasTheTilesThatItFills(t *testing.T) {
 	p := Period{First: 255 * audit.Width, LogHead: statement.LogHead{Size: 257 * audit.Width}}
 	want := []string{"tile/entries/255", "tile/entries/256", "tile/0/255", "tile/0/256", "tile/1/000"}
-	if got := p.recordFiles(); !slices.Equal(got, want) {
+	if got := p.auditLogFiles(); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -26,11 +26,11 @@ import (
 // months is a signed record of about three months, and where its periods end.
 type months struct {
 	*brokertest.Deployment
-	state  *fsm.State
-	leaves [][]byte
-	now    statement.Time
-	record verifylog.Record
-	ends   []uint64
+	state    *fsm.State
+	leaves   [][]byte
+	now      statement.Time
+	auditLog verifylog.AuditLog
+	ends     []uint64
 }
 
 func must(t testing.TB, err error) {
@@ -115,14 +115,14 @@ func (m *months) sign() {
 	must(m.T, err)
 	signed, err := verifylog.OpenCheckpoint(m.Chain, text)
 	must(m.T, err)
-	m.record = verifylog.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: m.Chain, Now: m.now}
+	m.auditLog = verifylog.AuditLog{Source: tiles.FromFS(files), Signed: signed, Pinned: m.Chain, Now: m.now}
 }
 
 // publish signs the leaves. Each end is the first that Ends finds behind the one before.
 func (m *months) publish() {
 	m.sign()
 	m.ends = nil
-	_, err := verifylog.Verify(m.record, func(e verifylog.Event) {
+	_, err := verifylog.Verify(m.auditLog, func(e verifylog.Event) {
 		one := NewEnds(0, m.now)
 		one.Add(e)
 		m.ends = append(m.ends, one.Sizes...)
@@ -145,7 +145,7 @@ func (m *months) fill(ctx context.Context, at store.Place, ends []uint64) (*Arch
 	a, err := Open(ctx, at, m.Chain)
 	for _, size := range ends {
 		if err == nil && size > a.Newest().Size {
-			err = a.Append(ctx, m.record.Source, m.record.Signed, size)
+			err = a.Append(ctx, m.auditLog.Source, m.auditLog.Signed, size)
 		}
 	}
 	return a, err

@@ -24,8 +24,8 @@ func (p Period) lostFault() *tiles.Fault {
 }
 
 // AppendLost adds a lost period that ends at an archive snapshot, which an operator must have signed.
-func (a *Archive) AppendLost(ctx context.Context, record audit.Source, signed audit.Signed, c *carryover.Carryover) error {
-	w, p, err := a.begin(record, signed, c.Size(), true)
+func (a *Archive) AppendLost(ctx context.Context, auditLog audit.Source, signed audit.Signed, c *carryover.Carryover) error {
+	w, p, err := a.begin(auditLog, signed, c.Size(), true)
 	if err == nil {
 		err = w.copy(ctx, p, nil)
 	}

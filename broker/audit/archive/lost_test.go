@@ -15,7 +15,7 @@ func TestAnArchiveGoesOnBehindALostPeriod(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Open(t.Context(), placeAt(t, dir), m.Chain)
 	must(t, err)
-	must(t, a.AppendLost(t.Context(), m.record.Source, m.record.Signed, m.carryoverAt(m.ends[0])))
+	must(t, a.AppendLost(t.Context(), m.auditLog.Source, m.auditLog.Signed, m.carryoverAt(m.ends[0])))
 	a, err = m.fill(t.Context(), placeAt(t, dir), m.ends)
 	must(t, err)
 	size := a.Newest().Size

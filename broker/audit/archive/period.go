@@ -66,8 +66,8 @@ func (p Period) derivedFiles() []string {
 	return []string{carryoverFile, threadsFile, linksFile}
 }
 
-// recordFiles returns the paths of the period's bundles, and of the tiles that it fills.
-func (p Period) recordFiles() (paths []string) {
+// auditLogFiles returns the paths of the period's bundles, and of the tiles that it fills.
+func (p Period) auditLogFiles() (paths []string) {
 	for level := -1; p.Size>>(audit.TileHeight*(level+1)) > 0; level++ {
 		if level < 0 && p.Lost {
 			continue
@@ -82,7 +82,7 @@ func (p Period) recordFiles() (paths []string) {
 
 // files returns the names that the period's sumsFile lists, in its order.
 func (p Period) files() (names []string) {
-	for _, path := range p.recordFiles() {
+	for _, path := range p.auditLogFiles() {
 		names = append(names, storedName(path))
 	}
 	for _, base := range p.derivedFiles() {

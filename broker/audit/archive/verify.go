@@ -77,16 +77,16 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 		return found, nil, err
 	}
 
-	record, err := p.record(read)
+	auditLog, err := p.auditLog(read)
 	if err != nil {
 		return found, nil, err
 	}
-	record.From = from
-	record.Pinned = a.chain
-	record.Now = now
+	auditLog.From = from
+	auditLog.Pinned = a.chain
+	auditLog.Now = now
 
 	var failed error
-	found, err = verifylog.Verify(record, func(e verifylog.Event) {
+	found, err = verifylog.Verify(auditLog, func(e verifylog.Event) {
 		leaf, err := event.Encode(e.Event)
 		failed = cmp.Or(failed, err)
 		if failed == nil {
@@ -104,23 +104,23 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	return found, to, p.compare(read, files)
 }
 
-// record presents the period as an audit log for verifylog. The expected final state is the one in its archive
+// auditLog presents the period as an audit log for verifylog. The expected final state is the one in its archive
 // snapshot.
-func (p Period) record(read reader) (verifylog.Record, error) {
+func (p Period) auditLog(read reader) (verifylog.AuditLog, error) {
 	data, err := read.content(p.file(carryoverFile))
 	if err != nil {
-		return verifylog.Record{}, err
+		return verifylog.AuditLog{}, err
 	}
 	// The snapshot matches its listed hash, so a mismatch is the manifest's fault.
 	stored, err := p.parseCarryover(data, ManifestName(p.Number))
 	if err != nil {
-		return verifylog.Record{}, err
+		return verifylog.AuditLog{}, err
 	}
 	state, err := stored.State()
 	if err != nil {
-		return verifylog.Record{}, Damage{faultIn(p.file(carryoverFile), err)}
+		return verifylog.AuditLog{}, Damage{faultIn(p.file(carryoverFile), err)}
 	}
-	return verifylog.Record{Source: stored.Edge().Over(sourceOf(read)), IgnoreHosts: true,
+	return verifylog.AuditLog{Source: stored.Edge().Over(sourceOf(read)), IgnoreHosts: true,
 		Signed: audit.Signed{Checkpoint: audit.Checkpoint{LogHead: p.LogHead, State: state.Digest()}}}, nil
 }
 

@@ -200,7 +200,7 @@ func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*W
 	s.Checkpoint = string(head.Signed)
 
 	err := atomicfile.WriteStream(d.file(s.Last()), 0o600, func(file io.Writer) error {
-		err := Write(counter{file, &s.Bytes[len(s.Bytes)-1]}, Record, head, keys, fill)
+		err := Write(counter{file, &s.Bytes[len(s.Bytes)-1]}, BackupKind, head, keys, fill)
 		if err != nil {
 			return err
 		}

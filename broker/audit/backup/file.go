@@ -23,8 +23,8 @@ type Kind string
 
 // All kinds of files.
 const (
-	Record  Kind = "backup"  // Head.Signed is the signed checkpoint of the events
-	Restore Kind = "restore" // Head.Signed is the signed restore that names the events' tree
+	BackupKind  Kind = "backup"  // Head.Signed is the signed checkpoint of the events
+	RestoreKind Kind = "restore" // Head.Signed is the signed restore that names the events' tree
 )
 
 // Size limits that apply when reading a file, whoever wrote it.

@@ -68,9 +68,9 @@ func read(data []byte, kind Kind, keys ...age.Identity) (string, [][]byte, error
 func TestWriteAndRead(t *testing.T) {
 	one := newKey(t)
 	other := newKey(t)
-	data := sealed(t, Record, one.Recipient(), other.Recipient())
+	data := sealed(t, BackupKind, one.Recipient(), other.Recipient())
 	for _, key := range []age.Identity{one, other} {
-		head, found, err := read(data, Record, key)
+		head, found, err := read(data, BackupKind, key)
 		if err != nil || head != "head "+canary || !slices.EqualFunc(found, leaves(), bytes.Equal) {
 			t.Errorf("%q, %d entries, %v", head, len(found), err)
 		}
@@ -79,16 +79,16 @@ func TestWriteAndRead(t *testing.T) {
 
 // TestNothingIsReadableWithoutTheKey searches the file for a known text, and tries another key.
 func TestNothingIsReadableWithoutTheKey(t *testing.T) {
-	data := sealed(t, Record, newKey(t).Recipient())
+	data := sealed(t, BackupKind, newKey(t).Recipient())
 	for _, word := range []string{canary, "INC-42", "ledger", "head", "pim-ssh"} {
 		if bytes.Contains(data, []byte(word)) {
 			t.Errorf("%q can be read", word)
 		}
 	}
-	if _, _, err := read(data, Record, newKey(t)); !errors.Is(err, ErrKey) {
+	if _, _, err := read(data, BackupKind, newKey(t)); !errors.Is(err, ErrKey) {
 		t.Errorf("another key: %v", err)
 	}
-	if _, err := NewWriter(&bytes.Buffer{}, Record, Head{}); err == nil {
+	if _, err := NewWriter(&bytes.Buffer{}, BackupKind, Head{}); err == nil {
 		t.Error("a file was begun that everybody could read")
 	}
 }
@@ -96,18 +96,18 @@ func TestNothingIsReadableWithoutTheKey(t *testing.T) {
 // TestEachTruncationIsRefused cuts the file at 300 random places, and between age's chunks.
 func TestEachTruncationIsRefused(t *testing.T) {
 	key := newKey(t)
-	data := sealed(t, Record, key.Recipient())
+	data := sealed(t, BackupKind, key.Recipient())
 	random := mathrand.New(mathrand.NewPCG(4, 1))
 	cuts := []int{0, 1, len(data) - 1, len(data) - 16, len(data) - 17}
 	for range 300 {
 		cuts = append(cuts, random.IntN(len(data)))
 	}
 	for _, at := range cuts {
-		if _, found, err := read(data[:at], Record, key); err == nil || !errors.Is(err, ErrDamaged) {
+		if _, found, err := read(data[:at], BackupKind, key); err == nil || !errors.Is(err, ErrDamaged) {
 			t.Errorf("cut at %d of %d: %d entries, %v", at, len(data), len(found), err)
 		}
 	}
-	if _, found, err := read(append(slices.Clone(data), 'x'), Record, key); err == nil {
+	if _, found, err := read(append(slices.Clone(data), 'x'), BackupKind, key); err == nil {
 		t.Errorf("a byte behind the end: %d entries", len(found))
 	}
 }
@@ -115,7 +115,7 @@ func TestEachTruncationIsRefused(t *testing.T) {
 // TestEachFlippedByteIsRefused changes one of 500 random bytes at a time.
 func TestEachFlippedByteIsRefused(t *testing.T) {
 	key := newKey(t)
-	data := sealed(t, Record, key.Recipient())
+	data := sealed(t, BackupKind, key.Recipient())
 	random := mathrand.New(mathrand.NewPCG(4, 2))
 	for i := range 500 {
 		at := random.IntN(len(data))
@@ -124,7 +124,7 @@ func TestEachFlippedByteIsRefused(t *testing.T) {
 			at = i // age's own header
 		}
 		data[at] ^= by
-		if _, found, err := read(data, Record, key); err == nil {
+		if _, found, err := read(data, BackupKind, key); err == nil {
 			t.Errorf("byte %d: %d entries and no error", at, len(found))
 		}
 		data[at] ^= by
@@ -133,7 +133,7 @@ func TestEachFlippedByteIsRefused(t *testing.T) {
 
 func TestFileOfAnotherKindIsRefused(t *testing.T) {
 	key := newKey(t)
-	if _, _, err := read(sealed(t, Restore, key.Recipient()), Record, key); !errors.Is(err, ErrForeign) {
+	if _, _, err := read(sealed(t, RestoreKind, key.Recipient()), BackupKind, key); !errors.Is(err, ErrForeign) {
 		t.Errorf("a restore file as a backup: %v", err)
 	}
 	var plain bytes.Buffer
@@ -147,10 +147,10 @@ func TestFileOfAnotherKindIsRefused(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := read(plain.Bytes(), Record, key); !errors.Is(err, ErrForeign) {
+	if _, _, err := read(plain.Bytes(), BackupKind, key); !errors.Is(err, ErrForeign) {
 		t.Errorf("another file of age's: %v", err)
 	}
-	if _, _, err := read([]byte("PK\x03\x04 nothing of age's"), Record, key); !errors.Is(err, ErrDamaged) {
+	if _, _, err := read([]byte("PK\x03\x04 nothing of age's"), BackupKind, key); !errors.Is(err, ErrDamaged) {
 		t.Errorf("something else: %v", err)
 	}
 }
@@ -158,7 +158,7 @@ func TestFileOfAnotherKindIsRefused(t *testing.T) {
 // TestLayout writes the decrypted content by hand: a backup must be readable without this program.
 func TestLayout(t *testing.T) {
 	key := newKey(t)
-	opened, err := age.Decrypt(bytes.NewReader(sealed(t, Record, key.Recipient())), key)
+	opened, err := age.Decrypt(bytes.NewReader(sealed(t, BackupKind, key.Recipient())), key)
 	if err != nil {
 		t.Fatal(err)
 	}

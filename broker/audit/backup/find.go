@@ -137,7 +137,7 @@ func (b *Backup) read(i int, use func(Head, iter.Seq2[[]byte, error]) error) err
 		return b.blame(i, err)
 	}
 	defer file.Close()
-	head, leaves, err := Open(file, Record, b.keys...)
+	head, leaves, err := Open(file, BackupKind, b.keys...)
 	if err == nil && i == 0 && head.After.Size > 0 {
 		err = fmt.Errorf("it is a later part of a backup series and lacks the first %d events: specify its directory instead", head.After.Size)
 	}

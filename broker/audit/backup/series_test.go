@@ -178,7 +178,7 @@ func TestEachCutOfACompressedFileIsRefused(t *testing.T) {
 		t.Errorf("%d bytes for leaves of %d", len(data), plain)
 	}
 	for at := 0; at < len(data); at += 5 {
-		if _, found, err := read(data[:at], Record, s.key); !errors.Is(err, ErrDamaged) {
+		if _, found, err := read(data[:at], BackupKind, s.key); !errors.Is(err, ErrDamaged) {
 			t.Errorf("cut at %d of %d: %d entries, %v", at, len(data), len(found), err)
 		}
 	}
@@ -201,7 +201,7 @@ func frames(all ...[]byte) (data []byte) {
 }
 
 func readInside(data []byte) (head Head, all [][]byte, err error) {
-	head, leaves, err := openDecrypted(bytes.NewReader(data), Record)
+	head, leaves, err := openDecrypted(bytes.NewReader(data), BackupKind)
 	if err != nil {
 		return head, nil, err
 	}

@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// ErrOtherEntry means that a review is for another break-glass session with the same id. It makes a verdict incomplete
+// ErrOtherBreakglassSession means that a review is for another break-glass session with the same id. It makes a verdict incomplete
 // and not failed, because a reinstalled host reuses session ids.
-var ErrOtherEntry = errors.New("it is the review of another session with the same id")
+var ErrOtherBreakglassSession = errors.New("it is the review of another session with the same id")
 
 // Access is the events of one grant or break-glass session.
 type Access struct {
@@ -63,7 +63,7 @@ func (c *accessChecker) checkPlace(ev event.Event) error {
 	case *event.EntryReviewed:
 		r := summary.Body[statement.Review](e.Proof)
 		if r.Entry != c.entered.Proof.Hash() && (r.Span == nil || !r.Span.Has(c.entered.Index)) {
-			return ErrOtherEntry
+			return ErrOtherBreakglassSession
 		}
 	case *event.GrantOpened:
 		return c.checkOnce("opened")

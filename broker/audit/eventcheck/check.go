@@ -106,11 +106,11 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 			return fsm.MayReview(doc, usual, by.Person) || (len(doc.Roles[s.Role].OnAlert) > 0 && fsm.MayReview(doc, forAuditors, by.Person))
 		}
 
-		var entry fsm.Entry
+		var session fsm.BreakglassSession
 		for _, custodian := range s.Custodians {
-			entry.Custodians = append(entry.Custodians, string(custodian))
+			session.Custodians = append(session.Custodians, string(custodian))
 		}
-		return fsm.MayReviewEntry(doc, entry, by.Person)
+		return fsm.MayReviewBreakglass(doc, session, by.Person)
 	case statement.Attestation:
 		return doc.ReviewsEligibility(by.Person, b.Role)
 	}

@@ -70,7 +70,7 @@ func accessOf(e event.Event) string {
 		if json.Unmarshal(e.Proof.Payload, &r) == nil && r.Grant != "" {
 			return r.Grant
 		}
-		return summary.EntryID(r.Session, e.Host)
+		return summary.BreakglassID(r.Session, e.Host)
 	case *event.RequestExpired: // there was no grant
 		return ""
 	}

@@ -110,7 +110,7 @@ func TestAnAuditorFromADirectorySignsAFolder(t *testing.T) {
 // b1 pads its log, so that the folder's events lie after the end of b2's.
 func TestAPaddedLogIsComparedWithTheShorterOnes(t *testing.T) {
 	s := newStory(t)
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 	padding := make([]event.Event, len(s.Events))
 	for i := range padding {
 		padding[i] = &event.GrantLapsed{Grant: broker.StemOf(statement.HashOf([]byte{byte(i)})).Grant()}
@@ -151,7 +151,7 @@ func wantNamed(t *testing.T, dir fs.FS, deployment statement.Hash, file, why str
 
 func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
 	s := newStory(t)
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 	whole := s.folder()
 	foreign := newStory(t).folder()
 	id := s.Chain.Deployment()
@@ -242,7 +242,7 @@ func TestAnAuditorsKeyForgesNothing(t *testing.T) {
 
 func TestCheckpointsOfOtherBrokersMustAgree(t *testing.T) {
 	s := newStory(t)
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 	s.open("erin") // b2 is behind
 	if _, v := s.write(); !slices.Equal(v.Brokers, []statement.BrokerName{"b1", "b2"}) {
 		t.Errorf("signed by %v", v.Brokers)
@@ -354,7 +354,7 @@ func TestWritingIsWholeAndOverwritesNothing(t *testing.T) {
 // FuzzOpen replaces one file. With the auditor's signature on it, the file reaches its parser.
 func FuzzOpen(f *testing.F) {
 	s := newStory(f)
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 	whole := s.folder()
 	names := slices.Sorted(maps.Keys(whole))
 	for i, name := range names {

@@ -46,7 +46,7 @@ type story struct {
 	pieces          [][]byte
 	reports         uint64
 	config          Config
-	others          []Record
+	others          []AuditLog
 	causes          []event.Event
 	hasAllHosts     bool
 	missing         []verdict.Reason
@@ -117,7 +117,7 @@ func (s *story) report(r statement.Report) {
 }
 
 // record returns the events so far, under a checkpoint that a broker signs.
-func (s *story) record(name statement.BrokerName, key ssh.Signer) Record {
+func (s *story) record(name statement.BrokerName, key ssh.Signer) AuditLog {
 	var leaves [][]byte
 	for i, e := range s.Events {
 		event.Stamp(e, uint64(i), e.Head().At)
@@ -130,7 +130,7 @@ func (s *story) record(name statement.BrokerName, key ssh.Signer) Record {
 		files[file.Path] = file.Data
 	}
 	c := audit.Checkpoint{Deployment: s.Chain.Deployment(), LogHead: head}
-	return Record{audit.Signed{Checkpoint: c, Broker: name, Text: must(audit.Sign(c, key))}, source}
+	return AuditLog{audit.Signed{Checkpoint: c, Broker: name, Text: must(audit.Sign(c, key))}, source}
 }
 
 func (s *story) signer(person statement.Person) Signer {

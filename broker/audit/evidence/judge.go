@@ -99,7 +99,7 @@ func (f *Folder) judge(listed listedAccess) *Access {
 		switch {
 		case wrong == nil:
 			f.tellEnd(a, e)
-		case errors.Is(wrong, eventcheck.ErrOtherEntry):
+		case errors.Is(wrong, eventcheck.ErrOtherBreakglassSession):
 			a.remark(verify.Unconfirmed, "event %d does not prove that %s was reviewed: %v", e.Head().Index, a.ID, wrong)
 		default:
 			a.remark(verify.Forged, "event %d failed verification: %v", e.Head().Index, wrong)
@@ -276,7 +276,7 @@ func (a *Access) tellReport(r statement.Report) {
 	case statement.ResidueFound:
 		what = "these changes were left behind: " + items
 	case statement.HostEntered:
-		what = strings.TrimSuffix(fmt.Sprintf("a session without a grant (%s) began as %s: %s", summary.EntryKind(r), r.Account,
+		what = strings.TrimSuffix(fmt.Sprintf("a session without a grant (%s) began as %s: %s", summary.BreakglassKind(r), r.Account,
 			items), ": ")
 	case statement.HostLeft:
 		what = strings.TrimSuffix("the session ended: "+items, ": ")

@@ -18,12 +18,12 @@ import (
 
 func TestAFolderIsVerifiedOnlyIfItsHostsHaveClosedTheirAccounts(t *testing.T) {
 	s := newStory(t)
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 	if _, v := s.write(); v.Verdict.State != verdict.Verified || v.Accesses[0].Verdict.State != verdict.Verified {
 		t.Errorf("%+v", v.Verdict)
 	}
 	s.Events = s.Events[:len(s.Events)-1]
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 	for _, s.config.AllReports = range []bool{false, true} {
 		_, v := s.write()
 		if r := v.Verdict.Reasons; v.Verdict.State != verdict.Incomplete || len(r) != 1 || r[0].Host != "db1" ||
@@ -85,7 +85,7 @@ func TestAFolderHasTheSudoRunThatWasRecordedUnderAnotherGrant(t *testing.T) {
 	}
 	s.Add(&event.GrantLapsed{Grant: s.grant.ID})
 	s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd"})
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 	_, v := s.write()
 	if text := textOf(v); v.Verdict.State != verdict.Verified || !strings.Contains(text, "encrypted recording of s-2") {
 		t.Errorf("the folder is %s:\n%s", v.Verdict.State, text)
@@ -128,7 +128,7 @@ func TestAGrantByLabelIsVerifiedOnlyInAFolderThatHasAllItsHosts(t *testing.T) {
 		&event.DecisionFiled{Request: id, Person: "bob", Verdict: statement.Approve, Proof: d.Decisions[0]},
 		&event.GrantOpened{By: d.Decisions[0].Hash(), Grant: s.grant}, &event.GrantLapsed{Grant: s.grant.ID})
 	s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd"})
-	s.others = []Record{s.record("b2", s.secondLog)}
+	s.others = []AuditLog{s.record("b2", s.secondLog)}
 
 	dir, v := s.write() // as 0.3.0 does
 	if r := v.Verdict.Reasons; !v.Sound || len(r) != 1 || r[0].Code != hostverify.HostsUnknown || formatOf(dir) != 1 {

@@ -31,8 +31,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Record is one broker's audit log with its signed checkpoint.
-type Record struct {
+// AuditLog is one broker's audit log with its signed checkpoint.
+type AuditLog struct {
 	Signed audit.Signed
 	Source audit.Source
 }
@@ -40,7 +40,7 @@ type Record struct {
 // Config is what a folder is written from.
 type Config struct {
 	Chain        policy.Chain
-	Record       Record // the events' inclusion proofs refer to this checkpoint
+	Record       AuditLog // the events' inclusion proofs refer to this checkpoint
 	ProviderKeys []*event.ProviderKeysChanged
 	Question     Question
 	Now          statement.Time
@@ -328,7 +328,7 @@ func (w *Writer) AddMissing(reasons ...verdict.Reason) {
 
 // Finish adds the checkpoints, including those of other brokers that cover the events. It then has the folder signed,
 // verifies it, renames it to its final name, and returns its verdict.
-func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
+func (w *Writer) Finish(others []AuditLog, sign Signer) (Verdict, error) {
 	w.putCheckpoints(others)
 	listed, err := json.Marshal(w.contents, jsontext.Multiline(true))
 	w.fail(err)
@@ -349,7 +349,7 @@ func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
 	return v, w.commit()
 }
 
-func (w *Writer) putCheckpoints(others []Record) {
+func (w *Writer) putCheckpoints(others []AuditLog) {
 	first := w.config.Record
 	w.contents.Checkpoints = 1
 	w.put(checkpointName(1)+".txt", first.Signed.Text)

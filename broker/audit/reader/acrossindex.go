@@ -17,7 +17,7 @@ import (
 // acrossIndex combines a broker's index with the archive's. Of the events that a broker has dropped, its index lists
 // only those that later events need. If the archive snapshot has all of those, the archive is not read.
 type acrossIndex struct {
-	record       Log
+	auditLog     Log
 	readsArchive bool             // stays true, because an old grant also needs old enrolments and keys
 	kept         []carryover.Kept // the events in the archive snapshot; nil until they are needed
 }
@@ -27,12 +27,12 @@ const pageSize = 4096
 
 // later queries the broker's index, and checks that the broker has not dropped more events in the meantime.
 func (x *acrossIndex) later(l summary.Lookup, from uint64) ([]uint64, error) {
-	page, err := x.record.index(l, from)
+	page, err := x.auditLog.index(l, from)
 	if err != nil {
 		return nil, err
 	}
-	size, err := x.record.dropped.size()
-	if err == nil && size != x.record.dropped.Size {
+	size, err := x.auditLog.dropped.size()
+	if err == nil && size != x.auditLog.dropped.Size {
 		err = errDroppedMeanwhile
 	}
 	return page, err
@@ -40,7 +40,7 @@ func (x *acrossIndex) later(l summary.Lookup, from uint64) ([]uint64, error) {
 
 // prepare returns the index for one lookup.
 func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
-	size := x.record.dropped.Size
+	size := x.auditLog.dropped.Size
 	if size == 0 {
 		return x.later, nil
 	}
@@ -51,7 +51,7 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 	}
 	if err == nil && x.readsArchive {
 		var more []uint64
-		more, err = x.record.dropped.eventsFor(l, older)
+		more, err = x.auditLog.dropped.eventsFor(l, older)
 		older = slices.Compact(slices.Sorted(slices.Values(append(older, more...))))
 	}
 
@@ -79,7 +79,7 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 func (x *acrossIndex) named(l summary.Lookup) (older []uint64, err error) {
 	for from := uint64(0); ; from = older[len(older)-1] + 1 {
 		page, err := x.later(l, from)
-		end, _ := slices.BinarySearch(page, x.record.dropped.Size)
+		end, _ := slices.BinarySearch(page, x.auditLog.dropped.Size)
 		older = append(older, page[:end]...)
 		if end == 0 || end < len(page) || page[end-1] < from {
 			return older, err
@@ -88,18 +88,18 @@ func (x *acrossIndex) named(l summary.Lookup) (older []uint64, err error) {
 }
 
 func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, error) {
-	if l.ID == "" && l.Until != beforeAnyEvent && l.First < x.record.dropped.Size {
+	if l.ID == "" && l.Until != beforeAnyEvent && l.First < x.auditLog.dropped.Size {
 		return true, nil
 	}
 	if l.ID != "" {
-		own, err := x.later(summary.Lookup{Question: summary.Question{ID: l.ID}}, x.record.dropped.Size)
+		own, err := x.later(summary.Lookup{Question: summary.Question{ID: l.ID}}, x.auditLog.dropped.Size)
 		if err != nil || len(own) == 0 {
 			return true, err
 		}
 	}
 
 	if len(named) > 0 && x.kept == nil {
-		from, err := x.record.Carryover()
+		from, err := x.auditLog.Carryover()
 		if err != nil {
 			return false, err
 		}
@@ -132,11 +132,11 @@ func (x *acrossIndex) leafOfLost(index uint64) []byte {
 	if x == nil || !x.readsArchive {
 		return nil
 	}
-	a, err := x.record.dropped.archive()
+	a, err := x.auditLog.dropped.archive()
 	if err != nil || a.Kept(index) == nil {
 		return nil
 	}
-	proven, err := audit.ProvenHashes(x.record.Signed.LogHead, x.record.Source).ReadHashes([]int64{tlog.StoredHashIndex(0, int64(index))})
+	proven, err := audit.ProvenHashes(x.auditLog.Signed.LogHead, x.auditLog.Source).ReadHashes([]int64{tlog.StoredHashIndex(0, int64(index))})
 	if err != nil || proven[0] != tlog.RecordHash(a.Kept(index)) {
 		return nil
 	}
@@ -147,8 +147,8 @@ func (x *acrossIndex) leafOfLost(index uint64) []byte {
 // that time is later than all dropped events.
 func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 	read func(index uint64) (event.Event, error)) (first, end uint64, err error) {
-	d := x.record.dropped
-	size := x.record.Signed.Size
+	d := x.auditLog.dropped
+	size := x.auditLog.Signed.Size
 	if (d.Until != 0 && d.Until < at) || (d.Until == 0 && d.Size < size && !isLate(d.Size)) {
 		return d.Size, size, nil
 	}

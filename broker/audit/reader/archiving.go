@@ -51,7 +51,7 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	if newest.Size+audit.Width > r.Signed.Size {
 		return nil, nil
 	}
-	events := Selection{record: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
+	events := Selection{auditLog: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
 	e, err := events.event(newest.Size + audit.Width - 1)
 	// An event dated in the future is from a wrong clock before a restore.
 	if err != nil || (e.Head().At > latest && e.Head().At <= l.config.clock()) {

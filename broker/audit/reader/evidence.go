@@ -13,11 +13,11 @@ import (
 
 // export is one evidence folder that is being written.
 type export struct {
-	logs   *Logs
-	record *Selection
-	source *Recordings
-	writer *evidence.Writer
-	added  map[string]bool // by id; checked only for grants, because two sessions can share an id
+	logs     *Logs
+	auditLog *Selection
+	source   *Recordings
+	writer   *evidence.Writer
+	added    map[string]bool // by id; checked only for grants, because two sessions can share an id
 }
 
 // WriteEvidence writes the selected grants and break-glass sessions to a new evidence folder, has the user sign it, and
@@ -35,7 +35,7 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 			"prove that there were none")
 	}
 
-	x := &export{logs: s.logs, record: s, added: map[string]bool{}}
+	x := &export{logs: s.logs, auditLog: s, added: map[string]bool{}}
 	if x.source, err = s.Recordings(ctx); err != nil {
 		return none, err
 	}
@@ -60,13 +60,13 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 }
 
 func (x *export) create(dir string, allReports bool) (*evidence.Writer, error) {
-	s := x.record
+	s := x.auditLog
 	chain := x.logs.config.Chain()
 	head, err := x.logs.client.Head(evidence.Kind, 0) // head.Policy is the newest revision that is not disputed
 	if err != nil {
 		return nil, err
 	}
-	config := evidence.Config{Chain: chain, Record: evidence.Record{Signed: s.log.Signed, Source: s.log.Source},
+	config := evidence.Config{Chain: chain, Record: evidence.AuditLog{Signed: s.log.Signed, Source: s.log.Source},
 		Question: evidence.Question{ID: s.ID, Since: s.Since, Until: s.Until, Person: s.Person, Host: s.Host, Role: s.Role},
 		Now:      head.Created, AllReports: allReports, Disputed: head.Policy != chain.Ref()}
 	if config.ProviderKeys, err = s.providerKeys(); err != nil {
@@ -135,7 +135,7 @@ func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
 	if id == "" || x.added[string(id)] {
 		return nil
 	}
-	found, err := x.record.ask(summary.Question{ID: string(id), Host: x.record.Host}).Grants()
+	found, err := x.auditLog.ask(summary.Question{ID: string(id), Host: x.auditLog.Host}).Grants()
 	switch {
 	case broker.KindOf(err) == broker.Missing: // that grant does not cover the selected host
 		return nil
@@ -146,10 +146,10 @@ func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
 }
 
 func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
-	x.logs.refresh(x.record.log.Signed.Size) // a broker that was behind can now vouch for the folder too
-	var others []evidence.Record
+	x.logs.refresh(x.auditLog.log.Signed.Size) // a broker that was behind can now vouch for the folder too
+	var others []evidence.AuditLog
 	for _, r := range x.logs.reaching(0) {
-		others = append(others, evidence.Record{Signed: r.Signed, Source: r.Source})
+		others = append(others, evidence.AuditLog{Signed: r.Signed, Source: r.Source})
 	}
 	done := func() {}
 	defer func() { done() }()

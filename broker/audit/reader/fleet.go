@@ -25,7 +25,7 @@ func (s *Selection) Fleet() *summary.Follower {
 // EachEarlierMode calls take, in order, for the verified readiness reports that the given hosts sent before the period.
 // The hosts must be in Fleet. It does not read the archive.
 func (s *Selection) EachEarlierMode(hosts []statement.HostName, take func(summary.Event)) error {
-	if len(hosts) == 0 || s.log.First() >= s.record.Head.Size {
+	if len(hosts) == 0 || s.log.First() >= s.auditLog.Head.Size {
 		return nil
 	}
 	oldest, err := s.event(s.log.First())

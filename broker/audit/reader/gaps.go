@@ -28,7 +28,7 @@ type Gaps struct {
 
 // gaps returns the gaps that could hide a row of the answer. Call it after Grants.
 func (x *gatherer) gaps() (Gaps, error) {
-	s := x.record
+	s := x.auditLog
 	if s.ID != "" { // no other row can match, and the verdict on that row covers its hosts' reports
 		uncovered, err := s.checkCovered()
 		return Gaps{Reasons: uncovered}, err
@@ -75,11 +75,11 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 	if s.Until != 0 && s.Until <= s.now {
 		needed = s.Until - 1
 	}
-	if isCopy := s.log.index == nil; !isCopy || needed == 0 || s.record.Head.Size == 0 {
+	if isCopy := s.log.index == nil; !isCopy || needed == 0 || s.auditLog.Head.Size == 0 {
 		return nil, nil
 	}
 
-	last, err := s.event(s.record.Head.Size - 1)
+	last, err := s.event(s.auditLog.Head.Size - 1)
 	if err != nil || last.Head().At >= needed {
 		return nil, err
 	}
@@ -112,8 +112,8 @@ func (s *Selection) Covered() summary.Question {
 		return q
 	}
 	q.Until = min(q.Until, s.now)
-	if isCopy := s.log.index == nil; isCopy && s.record.Head.Size > 0 {
-		if last, err := s.event(s.record.Head.Size - 1); err == nil { // an error here also makes the answer itself fail
+	if isCopy := s.log.index == nil; isCopy && s.auditLog.Head.Size > 0 {
+		if last, err := s.event(s.auditLog.Head.Size - 1); err == nil { // an error here also makes the answer itself fail
 			q.Until = max(q.Since, last.Head().At)
 		}
 	}
@@ -172,7 +172,7 @@ func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ e
 // outOfReach returns the hosts whose gaps cannot affect the answer, because no policy revision since the earliest gap
 // gave the question's user and role access to them.
 func (x *gatherer) outOfReach(gaps []verdict.Reason) map[statement.HostName]bool {
-	s := x.record
+	s := x.auditLog
 	hosts := map[statement.HostName]bool{}
 	since := s.now
 	for _, gap := range gaps {

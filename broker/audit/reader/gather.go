@@ -19,15 +19,15 @@ import (
 // gatherer finds the events that package verify needs in order to check grants and sessions. It need not be trusted:
 // package verify checks every event, and an event that it misses can only make a verdict incomplete.
 type gatherer struct {
-	tallies map[statement.Key]hoststate.Tally // cache of verified tallies, by the host key that signed them
-	record  *Selection
-	members *membership
-	shared  verify.Input           // what all grants have in common
-	causes  map[uint64]event.Event // see findCause
+	tallies  map[statement.Key]hoststate.Tally // cache of verified tallies, by the host key that signed them
+	auditLog *Selection
+	members  *membership
+	shared   verify.Input           // what all grants have in common
+	causes   map[uint64]event.Event // see findCause
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
-	x := &gatherer{record: s, members: newMembership(s), causes: map[uint64]event.Event{}, tallies: map[statement.Key]hoststate.Tally{},
+	x := &gatherer{auditLog: s, members: newMembership(s), causes: map[uint64]event.Event{}, tallies: map[statement.Key]hoststate.Tally{},
 		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
@@ -43,7 +43,7 @@ func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
 }
 
 func (x *gatherer) learnHosts(ctx context.Context) error {
-	c := x.record.logs.client
+	c := x.auditLog.logs.client
 	if c == nil {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 	}
 
 	for _, index := range slices.Sorted(maps.Keys(owners)) {
-		e, err := x.record.event(index)
+		e, err := x.auditLog.event(index)
 		if err != nil {
 			return nil, err
 		}
@@ -157,7 +157,7 @@ func (g *gathering) addExtensions(searched statement.Time) error {
 		q.Since = searched
 		q.Until = until.Add(verify.Slack)
 		searched = until
-		others, err := g.record.ask(q).Grants()
+		others, err := g.auditLog.ask(q).Grants()
 		if err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (g *gathering) extend(s *subject, extensions map[broker.GrantID][]*summary.
 				continue
 			}
 			for _, index := range next.Events {
-				e, err := g.record.event(index)
+				e, err := g.auditLog.event(index)
 				if err != nil {
 					return err
 				}
@@ -202,7 +202,7 @@ func (g *gathering) finish() (verify.Input, error) {
 			return verify.Input{}, err
 		}
 		for host := range s.last {
-			if g.record.Host == "" || host == g.record.Host {
+			if g.auditLog.Host == "" || host == g.auditLog.Host {
 				watches[host] = append(watches[host], s)
 			}
 		}
@@ -222,8 +222,8 @@ func (g *gathering) addSelected(s *subject) error {
 	if len(s.Hosts) > 0 || len(s.Labels) == 0 {
 		return nil
 	}
-	if g.record.Host != "" {
-		s.addHost(g.record.Host)
+	if g.auditLog.Host != "" {
+		s.addHost(g.auditLog.Host)
 		return nil
 	}
 
@@ -267,7 +267,7 @@ func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 			}
 		}
 
-		if err := g.record.scanHosts(scans, horizon); err != nil {
+		if err := g.auditLog.scanHosts(scans, horizon); err != nil {
 			return err
 		}
 

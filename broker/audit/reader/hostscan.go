@@ -47,7 +47,7 @@ func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 
 // scanByIndex finishes one scan, using the index to read only that host's events.
 func (s *Selection) scanByIndex(scan *hostScan) (err error) {
-	size := s.record.Head.Size
+	size := s.auditLog.Head.Size
 	first := scan.next
 	if scan.isDone || first >= size {
 		return nil
@@ -77,7 +77,7 @@ func (s *Selection) scanTogether(scans []*hostScan, horizon statement.Time) erro
 	if err != nil {
 		return err
 	}
-	return s.feed(plan{start: start, stop: s.record.Head.Size}, scans, horizon)
+	return s.feed(plan{start: start, stop: s.auditLog.Head.Size}, scans, horizon)
 }
 
 func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) error {

@@ -61,7 +61,7 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 // verifiedUpTo implements verify.Input.VerifiedUpTo. It returns the oldest time that it would accept in a tally, and
 // not this tally's own, so that the same time is valid for every host in the answer.
 func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
-	s := x.record
+	s := x.auditLog
 	m := machine{name: r.Host.Name()}
 	m.Identity = r.Host.Identity()
 	tally, isCached := x.tallies[m.Identity]

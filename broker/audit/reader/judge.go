@@ -98,10 +98,10 @@ func Join(period, grants verdict.Verdict) verdict.Verdict {
 // judge returns the verdict on each of the accesses that the selection found.
 func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
 	verdicts := map[*summary.Access]verdict.Verdict{}
-	for _, group := range groupsOf(accesses, cmp.Or(x.record.groupReports, groupReports)) {
+	for _, group := range groupsOf(accesses, cmp.Or(x.auditLog.groupReports, groupReports)) {
 		// Accesses has all extensions up to Until, because they have the same user and role.
-		searched := cmp.Or(x.record.Until, math.MaxInt64)
-		if x.record.ID != "" {
+		searched := cmp.Or(x.auditLog.Until, math.MaxInt64)
+		if x.auditLog.ID != "" {
 			searched = group[0].From
 		}
 		g, err := x.begin(group, accesses, searched)
@@ -142,11 +142,11 @@ func isActivity(r statement.Report) bool {
 // checkEndedEarly returns a reason for each host on which a grant may still have been in use during the period,
 // although it was revoked or returned before the period began.
 func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
-	verdicts, err := x.judge(x.record.endedEarly)
-	for _, a := range x.record.endedEarly {
+	verdicts, err := x.judge(x.auditLog.endedEarly)
+	for _, a := range x.auditLog.endedEarly {
 		for _, r := range verdicts[a].Reasons {
 			isMissing := r.Host != "" && (r.Code == hostverify.Running || r.Code == hostverify.ReportsMissing)
-			if isMissing && (r.Until == 0 || r.Until >= x.record.Since) {
+			if isMissing && (r.Until == 0 || r.Until >= x.auditLog.Since) {
 				r.Text += fmt.Sprintf("; the grant was %s at %s, but may be usable there until %s", a.State, a.EndedAt, a.Until)
 				found = append(found, r)
 			}
@@ -157,7 +157,7 @@ func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
 
 // periodVerdict returns the verdict on everything but the rows: the log itself, its gaps, and the grants that ended early.
 func (x *gatherer) periodVerdict(gaps Gaps) (verdict.Verdict, error) {
-	logs := x.record.logs
+	logs := x.auditLog.logs
 	unconfirmed, err := x.checkEndedEarly()
 	err = logs.tolerateArchive(err)
 	return logs.Verdict().And(Join(verdict.Of(gaps.Reasons...), verdict.Of(unconfirmed...))), err

@@ -224,8 +224,8 @@ func (l *Logs) longest() Log {
 
 // Checks returns what verifylog.Verify needs to verify one log against the other brokers' checkpoints and the saved
 // ones. It leaves out brokers that are ahead: they are compared where their own log is verified.
-func (l *Logs) Checks(of Log) verifylog.Record {
-	checks := verifylog.Record{Source: of.Source, Signed: of.Signed, Before: l.saved, Pinned: l.config.Chain(), Now: l.config.clock()}
+func (l *Logs) Checks(of Log) verifylog.AuditLog {
+	checks := verifylog.AuditLog{Source: of.Source, Signed: of.Signed, Before: l.saved, Pinned: l.config.Chain(), Now: l.config.clock()}
 	for _, r := range l.reaching(0) {
 		if r.Name != of.Name && r.Signed.Size <= of.Signed.Size {
 			checks.Others = append(checks.Others, r.Signed)

@@ -96,7 +96,7 @@ const maxSilence = 2 * statement.Day
 // is set. The machines must be sorted by name. It does not open the archive just to look back before the period.
 func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool) error {
 	var earliest statement.Time
-	if first := s.log.First(); first > 0 && first < s.record.Head.Size && len(all) > 0 {
+	if first := s.log.First(); first > 0 && first < s.auditLog.Head.Size && len(all) > 0 {
 		e, err := s.event(first)
 		if err != nil {
 			return err

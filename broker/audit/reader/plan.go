@@ -46,7 +46,7 @@ func (s *Selection) plan() (plan, error) {
 
 // findPeriod returns the lookup for the question, and the index at which its period ends.
 func (s *Selection) findPeriod(restores ...event.Header) (summary.Lookup, uint64, error) {
-	size := s.record.Head.Size
+	size := s.auditLog.Head.Size
 	first, errFirst := s.firstAt(s.Since, 0, restores...)
 	end, err := s.firstAt(s.Until, size, restores...)
 	l := summary.Lookup{Question: s.Question, First: first, End: end}
@@ -57,7 +57,7 @@ func (s *Selection) findPeriod(restores ...event.Header) (summary.Lookup, uint64
 }
 
 func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
-	p = plan{Lookup: l, stop: s.record.Head.Size}
+	p = plan{Lookup: l, stop: s.auditLog.Head.Size}
 	if s.index == nil || l.Question == (summary.Question{}) {
 		return p, nil
 	}
@@ -134,7 +134,7 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 
 // restoresFrom returns the restores that were logged from an index on.
 func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err error) {
-	if start == s.record.Head.Size {
+	if start == s.auditLog.Head.Size {
 		return nil, nil
 	}
 
@@ -174,8 +174,8 @@ func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event
 	}
 
 	first := uint64(0)
-	end := s.record.Head.Size
-	if s.across != nil && s.across.record.dropped.Size > 0 {
+	end := s.auditLog.Head.Size
+	if s.across != nil && s.across.auditLog.dropped.Size > 0 {
 		if first, end, err = s.across.around(at, isLate, s.event); err != nil {
 			return 0, err
 		}
@@ -186,7 +186,7 @@ func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event
 		}
 	}
 	if first > end {
-		end = s.record.Head.Size
+		end = s.auditLog.Head.Size
 	}
 
 	index = first + uint64(sort.Search(int(end-first), func(i int) bool { return isLate(first + uint64(i)) }))
@@ -226,7 +226,7 @@ func (s *Selection) leaf(index uint64) ([]byte, error) {
 	if leaf := s.across.leafOfLost(index); leaf != nil {
 		return leaf, nil
 	}
-	leaf, err := s.record.Leaf(index)
+	leaf, err := s.auditLog.Leaf(index)
 	if err != nil && broker.KindOf(err) == "" {
 		err = failed(verifyHint, "the audit log failed verification: %v", err)
 	}

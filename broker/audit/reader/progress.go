@@ -25,10 +25,10 @@ func withProgress(source audit.Source, progress Progress) audit.Source {
 // showProgress counts the events that the selection reads, until done is called.
 func (s *Selection) showProgress(task string) (done func()) {
 	progress := s.logs.config.Progress(task, 0)
-	source := s.record.Source
-	s.record.Source = withProgress(source, progress)
+	source := s.auditLog.Source
+	s.auditLog.Source = withProgress(source, progress)
 	return func() {
-		s.record.Source = source
+		s.auditLog.Source = source
 		progress.Done()
 	}
 }

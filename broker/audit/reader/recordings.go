@@ -41,7 +41,7 @@ func (x *gatherer) learnAdoptions() error {
 		x.shared.Adopted = x.members.all.Adopted
 	}
 	if errors.Is(err, ErrNeedsArchive) {
-		x.record.logs.incomplete(EventsNotChecked, "", "cannot tell since when the shorter retention of recordings applies: %v", err)
+		x.auditLog.logs.incomplete(EventsNotChecked, "", "cannot tell since when the shorter retention of recordings applies: %v", err)
 		return nil
 	}
 	return err
@@ -130,7 +130,7 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 	for _, a := range accesses {
 		isListed := listed[a.ID]
 		delete(listed, a.ID)
-		if s.record.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
+		if s.auditLog.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
 			skipped = append(skipped, a)
 		} else if err := open(a); err != nil {
 			return nil, nil, err
@@ -138,12 +138,12 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(listed)) {
-		isFiltered := s.record.Person != "" || s.record.Role != ""
+		isFiltered := s.auditLog.Person != "" || s.auditLog.Role != ""
 		// The grant is in the log, but the filter on user or role excluded it.
 		if isFiltered && gaps.logged[broker.GrantID(id).Stem()] {
 			continue
 		}
-		found, err := s.record.ask(summary.Question{ID: id, Host: s.record.Host}).Grants()
+		found, err := s.auditLog.ask(summary.Question{ID: id, Host: s.auditLog.Host}).Grants()
 		if err == nil && !isFiltered {
 			err = open(found[0])
 		} else if broker.KindOf(err) == broker.Missing {
@@ -160,7 +160,7 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 // Accesses returns the selected accesses, each preceded by the grants that it extends, because their sessions continued
 // under it.
 func (s *Recordings) Accesses() ([]*summary.Access, error) {
-	all, err := s.record.Grants()
+	all, err := s.auditLog.Grants()
 	for i := 0; err == nil && i < len(all); {
 		extends := string(all[i].Extends)
 		if extends == "" || slices.ContainsFunc(all, func(a *summary.Access) bool { return a.ID == extends }) {
@@ -168,7 +168,7 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 			continue
 		}
 		var before []*summary.Access
-		if before, err = s.record.ask(summary.Question{ID: extends, Host: s.record.Host}).Grants(); broker.KindOf(err) == broker.Missing {
+		if before, err = s.auditLog.ask(summary.Question{ID: extends, Host: s.auditLog.Host}).Grants(); broker.KindOf(err) == broker.Missing {
 			// The extended grant does not cover the selected host.
 			i = i + 1
 			err = nil

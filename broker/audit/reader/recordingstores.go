@@ -42,7 +42,7 @@ type recordingKey struct {
 // read cannot hide one. It cannot filter by user or role, which the lists lack. It skips the newest recordings, whose
 // grants may not be in the log yet.
 func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
-	q := s.record.Question
+	q := s.auditLog.Question
 	grants := map[string]bool{}
 	if q.ID != "" {
 		return grants
@@ -72,14 +72,14 @@ func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 // leave stops using a broker if err is not nil, and warns about it.
 func (s *Recordings) leave(ctx context.Context, b *brokerStore, err error) {
 	if b.err = err; err != nil && ctx.Err() == nil {
-		s.record.logs.config.Warn("continuing without the recordings of broker %s: %s", b.name, err)
+		s.auditLog.logs.config.Warn("continuing without the recordings of broker %s: %s", b.name, err)
 	}
 }
 
 // list asks each broker for the recordings of a grant or break-glass session, and returns those that have no hash in
 // the audit log.
 func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed) {
-	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.record.Host}
+	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.auditLog.Host}
 	if g.Kind != summary.ByGrant {
 		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.until.Add(verify.Slack)}
 	}

@@ -40,7 +40,7 @@ func (l *Logs) Replay(ctx context.Context, each func(Event)) (failedAt uint64, e
 // replay verifies a log that agreed has returned. It starts after the archive snapshot from, or at the first event if
 // that is nil.
 func (l *Logs) replay(r Log, from *carryover.Carryover, each func(Event)) (failedAt uint64, err error) {
-	result, err := verifylog.Verify(verifylog.Record{Source: r.Source, Signed: r.Signed, Pinned: l.config.Chain(),
+	result, err := verifylog.Verify(verifylog.AuditLog{Source: r.Source, Signed: r.Signed, Pinned: l.config.Chain(),
 		Now: l.config.clock(), From: from}, each)
 	return result.Failed, replayError(r, err)
 }
@@ -92,7 +92,7 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 	}
 
 	var stem broker.Stem
-	if !summary.IsEntry(id) {
+	if !summary.IsBreakglass(id) {
 		if stem, err = stemOf(log.events, id); err != nil {
 			return h, err
 		}

@@ -34,7 +34,7 @@ func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *
 			Until: proven.Until, Text: fmt.Sprintf(format, args...)})
 	}
 	eventcheck.Access{Grant: proven.Grant, Own: own, Causes: causes}.Check(trust, func(e event.Event, wrong error) {
-		if errors.Is(wrong, eventcheck.ErrOtherEntry) {
+		if errors.Is(wrong, eventcheck.ErrOtherBreakglassSession) {
 			add(verdict.Incomplete, EventsNotChecked, "event %d does not prove that %s was reviewed: %v", e.Head().Index, a.ID, wrong)
 		} else if wrong != nil {
 			add(verdict.Failed, LogFailed, "event %d, about %s, failed verification: %v", e.Head().Index, a.ID, wrong)
@@ -103,16 +103,16 @@ func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err 
 func (g *gathering) findRequest(id broker.GrantID) (event.Event, error) {
 	for _, a := range g.known {
 		if a.ID == string(id) {
-			return g.record.event(a.Events[0])
+			return g.auditLog.event(a.Events[0])
 		}
 	}
-	found, err := g.record.ask(summary.Question{ID: string(id)}).Grants()
+	found, err := g.auditLog.ask(summary.Question{ID: string(id)}).Grants()
 	if broker.KindOf(err) == broker.Missing {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	return g.record.event(found[0].Events[0])
+	return g.auditLog.event(found[0].Events[0])
 }
 
 // findCause searches backwards for the signed message that caused an event, and returns nil if there is none. Brokers
@@ -120,7 +120,7 @@ func (g *gathering) findRequest(id broker.GrantID) (event.Event, error) {
 // and the search stops at an event whose cause is known.
 func (x *gatherer) findCause(of event.Header) (event.Event, error) {
 	for index := of.Index; index > 0 && x.causes[of.Index] == nil; index-- {
-		e, err := x.record.event(index - 1)
+		e, err := x.auditLog.event(index - 1)
 		if err != nil || e.Head().At != of.At {
 			return nil, err
 		}

@@ -32,14 +32,14 @@ type Selection struct {
 	NoCommands   bool // Grants only counts sudo runs, which saves memory
 	groupReports int  // tests set it to override the constant groupReports
 
-	logs    *Logs
-	log     Log
-	record  tiles.Reader
-	cache   *eventCache
-	indexes *indexes // nil if no index is used
-	chain   policy.Chain
-	now     statement.Time
-	fleet   fleet // set by EachVerified
+	logs     *Logs
+	log      Log
+	auditLog tiles.Reader
+	cache    *eventCache
+	indexes  *indexes // nil if no index is used
+	chain    policy.Chain
+	now      statement.Time
+	fleet    fleet // set by EachVerified
 	// index looks up the events to read; nil if no index is used.
 	index  indexFunc
 	across *acrossIndex // nil if there is no archive
@@ -65,7 +65,7 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 
 	s.logs = l
 	s.log = r
-	s.record = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
+	s.auditLog = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
 	s.chain = l.config.Chain()
 	s.now = l.config.clock()
 	if r.index != nil && !s.NoIndex {
@@ -74,7 +74,7 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 		r.index = s.indexes.next
 	}
 	if r.dropped.size != nil {
-		s.across = &acrossIndex{record: r}
+		s.across = &acrossIndex{auditLog: r}
 	}
 
 	if err := s.checkNames(); err != nil || r.dropped.Size == 0 {
@@ -96,7 +96,7 @@ type Basis struct {
 
 // Basis returns what the answers so far were read from.
 func (s *Selection) Basis() Basis {
-	b := Basis{LogHead: s.record.Head, Indexes: s.indexes.brokers()}
+	b := Basis{LogHead: s.auditLog.Head, Indexes: s.indexes.brokers()}
 	for _, r := range s.logs.reaching(b.Size) {
 		b.Brokers = append(b.Brokers, string(r.Signed.Broker))
 	}
@@ -115,7 +115,7 @@ func CheckID(id string) error {
 	if id == "" {
 		return nil
 	}
-	if !summary.IsEntry(id) {
+	if !summary.IsBreakglass(id) {
 		return client.CheckID(id)
 	}
 	session, host, _ := strings.Cut(id, "@")

@@ -79,7 +79,7 @@ var limits = []limit{
 }
 
 func (m mistake) isOfEnd() bool {
-	return (m.aspect == ending || m.aspect == endTime) && !m.isWhole && !summary.IsEntry(m.id)
+	return (m.aspect == ending || m.aspect == endTime) && !m.isWhole && !summary.IsBreakglass(m.id)
 }
 
 // shownEnd returns the revocation or return that the brokers show the reader; nil if there is none.
@@ -103,7 +103,7 @@ func (l *lie) hasEventBeforeRequest(id string) bool {
 
 func (l *lie) showsUse(id string) bool {
 	return slices.ContainsFunc(l.events, func(e event.Event) bool {
-		return accessOf(e) == id && (isActivity(claimedReport(e)) || summary.IsEntry(id))
+		return accessOf(e) == id && (isActivity(claimedReport(e)) || summary.IsBreakglass(id))
 	})
 }
 

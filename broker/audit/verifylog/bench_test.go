@@ -76,7 +76,7 @@ func (g *growing) activate(after statement.Seconds) time.Duration {
 }
 
 // record writes the record to disk.
-func (g *growing) record() Record {
+func (g *growing) record() AuditLog {
 	dir := g.T.TempDir()
 	source := tiles.FromFS(os.DirFS(dir))
 	head, files, err := tiles.Grow(statement.LogHead{}, source, g.leaves)
@@ -91,7 +91,7 @@ func (g *growing) record() Record {
 	signed, err := audit.Open(text, g.Chain.Deployment(), g.Chain.Current().LogKeys())
 	g.must(err)
 	g.leaves = nil
-	return Record{Source: source, Signed: signed, Pinned: g.Chain, Now: g.now}
+	return AuditLog{Source: source, Signed: signed, Pinned: g.Chain, Now: g.now}
 }
 
 // compareWithNew opens grants here and in a new deployment, in turn.
@@ -134,12 +134,12 @@ func BenchmarkGrowth(b *testing.B) {
 	early := snapshotAfter(2000)
 	late := snapshotAfter(100_000)
 	g.compareWithNew(b, 60)
-	record := g.record()
+	auditLog := g.record()
 	b.Run("record", func(b *testing.B) {
-		if _, err := Verify(record, nil); err != nil {
+		if _, err := Verify(auditLog, nil); err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric(float64(record.Signed.Size)/b.Elapsed().Seconds(), "events-per-s")
+		b.ReportMetric(float64(auditLog.Signed.Size)/b.Elapsed().Seconds(), "events-per-s")
 		b.ReportMetric(1000/brokertest.SignAndVerifyMS(), "ed25519-per-s")
 		b.ReportMetric(late, "snapshot-KB")
 		b.ReportMetric(early, "floor-KB")

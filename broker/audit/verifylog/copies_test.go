@@ -20,7 +20,7 @@ func TestASoundCopyExcusesNothingInAnother(t *testing.T) {
 	forged := o.record()
 	altered.Source = forged.Source
 	forged.Signed.State = same.Signed.State
-	for name, r := range map[string]Record{"same": same, "state": otherState, "altered": altered, "forged": forged} {
+	for name, r := range map[string]AuditLog{"same": same, "state": otherState, "altered": altered, "forged": forged} {
 		r.Earlier = first
 		if got, err := Verify(r, nil); (err == nil) != (name == "same") || (err == nil && got.sound != first.sound) {
 			t.Errorf("%s: %v", name, err)

@@ -54,7 +54,7 @@ func (o *ownedBroker) state() *fsm.State {
 }
 
 // record publishes the leaves as an honest broker would: complete, consistent and signed.
-func (o *ownedBroker) record() Record {
+func (o *ownedBroker) record() AuditLog {
 	o.t.Helper()
 	files := fstest.MapFS{}
 	head, grown, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), o.leaves)
@@ -65,7 +65,7 @@ func (o *ownedBroker) record() Record {
 		files[f.Path] = &fstest.MapFile{Data: f.Data}
 	}
 	state := o.state()
-	return Record{Source: tiles.FromFS(files), Signed: o.sign(head, state.Digest()), Pinned: state.Chain(), Now: later}
+	return AuditLog{Source: tiles.FromFS(files), Signed: o.sign(head, state.Digest()), Pinned: state.Chain(), Now: later}
 }
 
 // sign signs a head as b1.

@@ -17,10 +17,10 @@ import (
 type Leaves struct {
 	All        iter.Seq2[[]byte, error] // the leaves in order; an error ends the sequence
 	Checkpoint []byte                   // a signed note
-	Before     []Seen                   // as in Record, except that those beyond the last leaf are ignored
-	Pinned     policy.Chain             // as in Record
-	Now        statement.Time           // as in Record
-	From       *carryover.Carryover     // as in Record; All starts after this snapshot, and older checkpoints are ignored
+	Before     []Seen                   // as in AuditLog, except that those beyond the last leaf are ignored
+	Pinned     policy.Chain             // as in AuditLog
+	Now        statement.Time           // as in AuditLog
+	From       *carryover.Carryover     // as in AuditLog; All starts after this snapshot, and older checkpoints are ignored
 }
 
 // Sound is the result for an audit log that passed verification: its signed head, its tree and the resulting state. The
@@ -36,7 +36,7 @@ type Sound struct {
 //
 // The checkpoint may be signed by the log key of any broker in any policy revision. The revisions come from the log's
 // own policy chain or the pinned one, whichever is longer, and the two must agree. An error from e.All is returned
-// unchanged, and every fault as a *tiles.Fault. Hosts' reports about the log are ignored: see Record.IgnoreHosts.
+// unchanged, and every fault as a *tiles.Fault. Hosts' reports about the log are ignored: see AuditLog.IgnoreHosts.
 func VerifyLeaves(e Leaves) (Sound, error) {
 	run, err := newVerification(e.From, e.Now, nil)
 	if err != nil {
@@ -60,7 +60,7 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 	signed, wrong := openCheckpoint(e, state.Chain())
 	if wrong == nil {
 		withinSize := slices.DeleteFunc(slices.Clone(e.Before), func(s Seen) bool { return s.Size > tree.Size() })
-		wrong = cmp.Or(checkHead(tree, signed), run.checkEnd(Record{Signed: signed, Pinned: e.Pinned}),
+		wrong = cmp.Or(checkHead(tree, signed), run.checkEnd(AuditLog{Signed: signed, Pinned: e.Pinned}),
 			run.result.checkBefore(tree, withinSize))
 	}
 	if wrong != nil {

@@ -45,7 +45,7 @@ func without(prefix string, source audit.Source) audit.Source {
 
 func TestARecordIsVerifiedFromItsCarryoverOn(t *testing.T) {
 	o, from := archivedOnce(t)
-	dropped := func(o *ownedBroker) Record {
+	dropped := func(o *ownedBroker) AuditLog {
 		r := o.record()
 		r.From = from
 		r.Source = without("tile/entries/000", r.Source)

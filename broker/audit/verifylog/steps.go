@@ -11,7 +11,7 @@ const step = 1 << 20
 
 // readInSteps is like tiles.ReadAfter, but limits memory use by reading step events at a time. It passes the tree of
 // each step but the last to done.
-func readInSteps(r Record, step uint64, take func(uint64, []byte), done func(*tiles.Tree)) (*tiles.Tree, error) {
+func readInSteps(r AuditLog, step uint64, take func(uint64, []byte), done func(*tiles.Tree)) (*tiles.Tree, error) {
 	from := r.From.Edge()
 	for from.Size+step < r.Signed.Size {
 		to, err := tiles.EdgeAt(r.Source, r.Signed.LogHead, from.Size+step)

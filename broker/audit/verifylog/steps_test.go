@@ -25,7 +25,7 @@ func TestALongRecordIsReadInSteps(t *testing.T) {
 	for _, f := range grown {
 		files[f.Path] = &fstest.MapFile{Data: f.Data}
 	}
-	r := Record{Source: tiles.FromFS(files), Signed: audit.Signed{Checkpoint: audit.Checkpoint{LogHead: head}}}
+	r := AuditLog{Source: tiles.FromFS(files), Signed: audit.Signed{Checkpoint: audit.Checkpoint{LogHead: head}}}
 	early, _ := tiles.EdgeAt(r.Source, head, audit.Width)
 	run := &verification{claims: []claim{{index: 300, head: early.LogHead}, {index: 301, head: statement.LogHead{Size: 5}}}}
 	taken := 0

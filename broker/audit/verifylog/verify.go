@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Record is the input to Verify: one broker's audit log, and the data to compare it with.
-type Record struct {
+// AuditLog is the input to Verify: one broker's audit log, and the data to compare it with.
+type AuditLog struct {
 	Source audit.Source
 	Signed audit.Signed   // this broker's checkpoint
 	Others []audit.Signed // other brokers' checkpoints, with which the log must agree
@@ -65,7 +65,7 @@ type Verified struct {
 	Epoch      uint64         `json:"-"` // the log's latest epoch
 	Failed     uint64         `json:"-"` // the index of the first event that failed, or tiles.NoIndex
 
-	sound *verification // the successful run, for reuse through Record.Earlier; nil after a fault
+	sound *verification // the successful run, for reuse through AuditLog.Earlier; nil after a fault
 	head  statement.LogHead
 }
 
@@ -129,7 +129,7 @@ func newVerification(from *carryover.Carryover, now statement.Time, each func(Ev
 // other brokers, earlier audits and hosts.
 //
 // The callback each may be nil. It gets every event that decodes, in order, before the log is verified as a whole.
-func Verify(r Record, each func(Event)) (Verified, error) {
+func Verify(r AuditLog, each func(Event)) (Verified, error) {
 	run, err := newVerification(r.From, r.Now, each)
 	if err != nil {
 		return run.result, err
@@ -240,7 +240,7 @@ func (run *verification) addReport(index uint64, e *event.HostReported, wrong er
 }
 
 // checkEnd checks the final state against the checkpoint and the auditor's policy chain.
-func (run *verification) checkEnd(r Record) *tiles.Fault {
+func (run *verification) checkEnd(r AuditLog) *tiles.Fault {
 	state := run.replay.State()
 	if err := run.replay.Done(); err != nil {
 		return &tiles.Fault{Index: state.Index(), Why: err.Error(), Err: err}

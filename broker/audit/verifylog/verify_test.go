@@ -166,9 +166,9 @@ func TestRecordMustAgreeWithEarlierCheckpoints(t *testing.T) {
 	foreign.Pinned = whole.state().Chain().Until(0)
 
 	for what, c := range map[string]struct {
-		record Record
-		others []audit.Signed
-		named  string
+		auditLog AuditLog
+		others   []audit.Signed
+		named    string
 	}{
 		"truncated since": {shortRecord, []audit.Signed{wholeRecord.Signed},
 			"was truncated: it ends here"},
@@ -181,8 +181,8 @@ func TestRecordMustAgreeWithEarlierCheckpoints(t *testing.T) {
 		"signed with a state that it does not lead to": {unlike, nil, "does not match its own audit log"},
 		"under a policy that is not the pinned one":    {foreign, nil, "not the one that you pinned"},
 	} {
-		c.record.Others = c.others
-		_, err := Verify(c.record, nil)
+		c.auditLog.Others = c.others
+		_, err := Verify(c.auditLog, nil)
 		if err == nil || !strings.Contains(err.Error(), c.named) {
 			t.Errorf("%s: %v, want %s", what, err, c.named)
 		}

@@ -149,7 +149,7 @@ func (h *host) publishStates() {
 
 // followOnce reads one stream until it fails.
 func (h *host) followOnce(ctx context.Context, client *api.Client) error {
-	h.proveNewRecord(ctx, client)
+	h.proveNewAuditLog(ctx, client)
 	stream, err := client.WatchAsHost(ctx, h.position, &h.states)
 	if err != nil {
 		return err
@@ -195,9 +195,9 @@ func signal[T any](to chan T, value T) {
 	}
 }
 
-// proveNewRecord verifies the broker's checkpoint before the stream is opened on the same connection. Errors are
+// proveNewAuditLog verifies the broker's checkpoint before the stream is opened on the same connection. Errors are
 // ignored, because the first heartbeat's checkpoint is then verified instead.
-func (h *host) proveNewRecord(ctx context.Context, client *api.Client) {
+func (h *host) proveNewAuditLog(ctx context.Context, client *api.Client) {
 	if h.seen == nil {
 		return
 	}

@@ -68,14 +68,14 @@ type Access struct {
 
 	VerifiedUpTo map[statement.HostName]statement.Time // see Input
 
-	chain    policy.Chain
-	adopted  Adoptions
-	revision uint64 // the policy revision under which the grant was proved
-	entry    string // the ID of a break-glass session; empty for a grant
-	now      statement.Time
-	hosts    []statement.HostName
-	machines []*machine       // machines that could have honoured the grant, sorted by name and age
-	limits   []verdict.Reason // shortcomings of the input, which affect the verdict but have no Remark
+	chain      policy.Chain
+	adopted    Adoptions
+	revision   uint64 // the policy revision under which the grant was proved
+	breakglass string // the ID of a break-glass session; empty for a grant
+	now        statement.Time
+	hosts      []statement.HostName
+	machines   []*machine       // machines that could have honoured the grant, sorted by name and age
+	limits     []verdict.Reason // shortcomings of the input, which affect the verdict but have no Remark
 }
 
 // Open verifies what the audit log says about a grant or break-glass session. If the log does not prove the access, the
@@ -87,10 +87,10 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.in.Adopted, now: l.in.Now, VerifiedUpTo: map[statement.HostName]statement.Time{}}
 	var account hostverify.Account
 	only := l.in.Host
-	if session, host, isEntry := strings.Cut(id, "@"); isEntry {
-		a.entry = session
+	if session, host, isBreakglass := strings.Cut(id, "@"); isBreakglass {
+		a.breakglass = session
 		only = statement.HostName(host)
-		account = l.fleet.EntryAccount(only, session, l.in.Now)
+		account = l.fleet.BreakglassAccount(only, session, l.in.Now)
 	} else if err := l.proveGrant(a); err != nil {
 		a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove %s: %v", id, err))
 		return a
@@ -115,7 +115,7 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 		return a
 	}
 
-	a.readEntry()
+	a.readBreakglassSession()
 	a.judgeHosts(listed)
 	slices.SortStableFunc(a.Recordings, func(x, y *Recording) int { return cmp.Compare(x.Began, y.Began) })
 	return a
@@ -141,9 +141,9 @@ func (a *Access) tellGaps(account hostverify.Account) {
 	}
 }
 
-// readEntry reads the users and policy revision of a break-glass session from the host's report. It adds a remark if
+// readBreakglassSession reads the users and policy revision of a break-glass session from the host's report. It adds a remark if
 // the host only reported a gap in its own log.
-func (a *Access) readEntry() {
+func (a *Access) readBreakglassSession() {
 	for _, m := range a.machines {
 		for _, r := range m.reports {
 			if a.isAbout(r) && r.What == statement.HostEntered {
@@ -153,7 +153,7 @@ func (a *Access) readEntry() {
 				}
 				a.Who = cmp.Or(strings.Join(names, ", "), string(r.Account))
 				a.revision = r.Policy.Revision
-				if summary.EntryKind(r.Report) == summary.ByGap { // hosts never report an end for a gap, so it is not "running"
+				if summary.BreakglassKind(r.Report) == summary.ByGap { // hosts never report an end for a gap, so it is not "running"
 					a.Remarks = slices.DeleteFunc(a.Remarks, func(r Remark) bool { return r.Kind == Running })
 					a.remark(Remark{Host: m.Name, Until: r.At}.saying(Gap,
 						"%s reports a gap in its own log of break-glass and console sessions: %s", m.Name, strings.Join(r.Items, "; ")))
@@ -218,8 +218,8 @@ func (a *Access) IsByLabel() bool { return a.Grant != nil && a.Grant.HasOpenHost
 
 // isAbout reports whether a host's report concerns this grant or break-glass session.
 func (a *Access) isAbout(r placed) bool {
-	if a.entry != "" {
-		return r.Grant == "" && r.Session == a.entry
+	if a.breakglass != "" {
+		return r.Grant == "" && r.Session == a.breakglass
 	}
 	return r.Grant == a.ID
 }

@@ -119,7 +119,7 @@ func (a *Access) checkSessions(m *machine) {
 			a.remark(about.saying(Unrecorded, "a sudo run on %s at %s has no session and no recording: %s",
 				m.Name, r.At, r.Command))
 		case r.What == statement.HostLeft && a.chain.Until(r.Policy.Revision).Current().Recordings != nil:
-			a.checkEntry(about, m, r)
+			a.checkBreakglassSession(about, m, r)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (a *Access) hasSudoAt(m *machine, at statement.Time) bool {
 // countRecordings counts the recordings of the session that a report opened, or of this break-glass session.
 func (a *Access) countRecordings(m *machine, opened placed) (n int) {
 	for _, rec := range a.Recordings {
-		if rec.Host == m.Name && rec.Session == opened.Session && (a.entry != "" || rec.opened == opened.order()) {
+		if rec.Host == m.Name && rec.Session == opened.Session && (a.breakglass != "" || rec.opened == opened.order()) {
 			n++
 		}
 	}
@@ -166,8 +166,8 @@ func (a *Access) withoutRecording(about Remark, opened, closed placed) Remark {
 	}
 }
 
-// checkEntry checks that the host uploaded as many recordings of a break-glass session as its final report lists.
-func (a *Access) checkEntry(about Remark, m *machine, left placed) {
+// checkBreakglassSession checks that the host uploaded as many recordings of a break-glass session as its final report lists.
+func (a *Access) checkBreakglassSession(about Remark, m *machine, left placed) {
 	made := 0
 	for _, item := range left.Items {
 		if strings.HasPrefix(item, statement.ItemRecording) {
@@ -180,7 +180,7 @@ func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 
 	shared := map[statement.RecordingID]string{} // hosts up to 0.4.0 record under only the first of overlapping sessions
 	for _, r := range m.reports {
-		if r.Anchor != nil && r.Grant == "" && r.Session != a.entry && r.At >= a.From && r.At <= left.At.Add(Slack) {
+		if r.Anchor != nil && r.Grant == "" && r.Session != a.breakglass && r.At >= a.From && r.At <= left.At.Add(Slack) {
 			shared[r.Anchor.ID] = r.Session + "@" + string(m.Name)
 		}
 	}

@@ -129,7 +129,7 @@ func (r *reader) belongsTo(h recording.Header) string {
 		return "another deployment"
 	case h.Host != r.rec.Host:
 		return "another host, " + string(h.Host)
-	case string(h.Grant) != cmp.Or(r.rec.Under, string(r.access.grantID())) || (h.Grant == "" && h.Session != r.access.entry):
+	case string(h.Grant) != cmp.Or(r.rec.Under, string(r.access.grantID())) || (h.Grant == "" && h.Session != r.access.breakglass):
 		return "another grant or break-glass session, " + cmp.Or(string(h.Grant), h.Session)
 	case h.Recording != r.rec.ID:
 		return "another recording, " + string(h.Recording)

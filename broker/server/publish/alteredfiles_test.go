@@ -20,11 +20,11 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
 	log.AddRefusals(d, 300)
-	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
-	must(t, record.Once())
+	publisher := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
+	must(t, publisher.Once())
 	want := map[string][]byte{}
-	for _, name := range files(t, record.Dir) {
-		data, err := record.Read(name)
+	for _, name := range files(t, publisher.Dir) {
+		data, err := publisher.Read(name)
 		must(t, err)
 		want[name] = data
 	}
@@ -34,9 +34,9 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 		flips = 60
 	}
 	for i := range flips {
-		flipByte(t, record.Dir, i, func(altered string) {
+		flipByte(t, publisher.Dir, i, func(altered string) {
 			for name, whole := range want {
-				data, err := record.Read(name)
+				data, err := publisher.Read(name)
 				if err == nil && !bytes.Equal(data, whole) {
 					t.Errorf("flip %d in %s: %s is served altered", i, altered, name)
 				}
@@ -50,13 +50,13 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 			if altered == audit.PathCheckpoint {
 				return // the one in memory is handed out, and the next one written over it
 			}
-			must(t, record.Once())
-			if data, err := os.ReadFile(filepath.Join(record.Dir, altered)); err != nil ||
+			must(t, publisher.Once())
+			if data, err := os.ReadFile(filepath.Join(publisher.Dir, altered)); err != nil ||
 				!bytes.Equal(data, want[altered]) {
 				t.Errorf("flip %d in %s was not repaired: %v", i, altered, err)
 			}
 		})
-		must(t, record.Once())
+		must(t, publisher.Once())
 	}
 	if refused < flips/3 {
 		t.Errorf("only %d reads of %d flips were refused", refused, flips)

@@ -38,11 +38,11 @@ func loadTime(b *testing.B, entries int) time.Duration {
 		log.Leaves = append(log.Leaves, leaf)
 		fsm.Evolve(log.State, &next)
 	}
-	record := &Publisher{Dir: b.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
-	must(b, record.Once())
+	publisher := &Publisher{Dir: b.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
+	must(b, publisher.Once())
 	best := time.Hour
 	for range 200 {
-		again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: log, Log: record.Log}
+		again := &Publisher{Dir: publisher.Dir, Key: d.LogKey, Events: log, Log: publisher.Log}
 		start := time.Now()
 		must(b, again.Once())
 		best = min(best, time.Since(start))

@@ -49,26 +49,26 @@ func (l sealingLog) publisher(d *brokertest.Deployment, dir string) *Publisher {
 }
 
 // wantBundles publishes, and checks the record, its copy, and the names of its bundles.
-func (l sealingLog) wantBundles(t *testing.T, record *Publisher, want ...string) {
+func (l sealingLog) wantBundles(t *testing.T, publisher *Publisher, want ...string) {
 	t.Helper()
-	must(t, record.Once())
-	for _, source := range []audit.Source{record.Read, tiles.FromFS(os.DirFS(record.Dir))} {
-		_, err := tiles.ReadAfter(tiles.Edge{}, source, record.newest.Load().LogHead, func(uint64, []byte) {})
+	must(t, publisher.Once())
+	for _, source := range []audit.Source{publisher.Read, tiles.FromFS(os.DirFS(publisher.Dir))} {
+		_, err := tiles.ReadAfter(tiles.Edge{}, source, publisher.newest.Load().LogHead, func(uint64, []byte) {})
 		must(t, err)
 	}
-	if size := record.newest.Load().Size; size != uint64(len(l.Leaves)) {
+	if size := publisher.newest.Load().Size; size != uint64(len(l.Leaves)) {
 		t.Errorf("%d of %d events are published", size, len(l.Leaves))
 	}
-	if got := files(t, filepath.Join(record.Dir, "tile/entries")); !slices.Equal(got, want) {
+	if got := files(t, filepath.Join(publisher.Dir, "tile/entries")); !slices.Equal(got, want) {
 		t.Errorf("bundles %v, want %v", got, want)
 	}
 }
 
-func (l sealingLog) isLink(t *testing.T, record *Publisher, name string) bool {
+func (l sealingLog) isLink(t *testing.T, publisher *Publisher, name string) bool {
 	t.Helper()
 	sealed, err := os.Stat(filepath.Join(l.dir, storage.EventsDir, name))
 	must(t, err)
-	published, err := os.Stat(filepath.Join(record.Dir, "tile/entries", name))
+	published, err := os.Stat(filepath.Join(publisher.Dir, "tile/entries", name))
 	must(t, err)
 	return os.SameFile(sealed, published)
 }
@@ -77,40 +77,40 @@ func TestRecordLinksSealedBundlesAndIsRepairedFromThem(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := newSealingLog(t, d)
 	dir := filepath.Join(log.dir, "record")
-	record := log.publisher(d, dir)
+	publisher := log.publisher(d, dir)
 	first := filepath.Join(dir, "tile/entries/000.gz")
 	log.growTo(d, 260)
-	log.wantBundles(t, record, "000", "001.p/4")
+	log.wantBundles(t, publisher, "000", "001.p/4")
 	log.seal()
-	log.wantBundles(t, record, "000.gz", "001.p/4")
+	log.wantBundles(t, publisher, "000.gz", "001.p/4")
 	log.growTo(d, 270)
-	log.wantBundles(t, record, "000.gz", "001.p/14.gz")
+	log.wantBundles(t, publisher, "000.gz", "001.p/14.gz")
 	log.growTo(d, 515)
-	log.wantBundles(t, record, "000.gz", "001.gz", "002.p/3.gz")
-	if _, err := record.Read("tile/entries/001.p/14"); err != nil {
+	log.wantBundles(t, publisher, "000.gz", "001.gz", "002.p/3.gz")
+	if _, err := publisher.Read("tile/entries/001.p/14"); err != nil {
 		t.Errorf("the bundle of an earlier checkpoint: %v", err)
 	}
 	log.seal()
 	for name, harm := range map[string]func(){
-		"a restart":             func() { record = log.publisher(d, dir) },
-		"the record is deleted": func() { must(t, os.RemoveAll(dir)); record = log.publisher(d, dir) },
+		"a restart":             func() { publisher = log.publisher(d, dir) },
+		"the record is deleted": func() { must(t, os.RemoveAll(dir)); publisher = log.publisher(d, dir) },
 		"a kill left the plain bundle": func() {
-			data, err := record.files()("tile/entries/001")
+			data, err := publisher.files()("tile/entries/001")
 			must(t, err)
 			must(t, os.WriteFile(filepath.Join(dir, "tile/entries/001"), data, 0o600))
-			record = log.publisher(d, dir)
+			publisher = log.publisher(d, dir)
 		},
 		"a bundle is replaced": func() {
 			must(t, os.Remove(first))
 			must(t, os.WriteFile(first, []byte("rubbish"), 0o600))
-			if _, err := record.Read("tile/entries/000"); broker.KindOf(err) != broker.Unavailable {
+			if _, err := publisher.Read("tile/entries/000"); broker.KindOf(err) != broker.Unavailable {
 				t.Errorf("rubbish is handed out: %v", err)
 			}
 		},
 	} {
 		harm()
-		log.wantBundles(t, record, "000.gz", "001.gz", "002.p/3.gz")
-		if !log.isLink(t, record, "000.gz") || !log.isLink(t, record, "001.gz") {
+		log.wantBundles(t, publisher, "000.gz", "001.gz", "002.p/3.gz")
+		if !log.isLink(t, publisher, "000.gz") || !log.isLink(t, publisher, "001.gz") {
 			t.Errorf("%s: a sealed bundle is stored twice", name)
 		}
 	}

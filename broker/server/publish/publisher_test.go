@@ -32,7 +32,7 @@ func verifyRecord(t *testing.T, d *brokertest.Deployment, source audit.Source, o
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = verifylog.Verify(verifylog.Record{Source: source, Signed: signed, Others: others, Pinned: d.Chain,
+	_, err = verifylog.Verify(verifylog.AuditLog{Source: source, Signed: signed, Others: others, Pinned: d.Chain,
 		Now: brokertest.Now()}, nil)
 	return signed, err
 }
@@ -61,19 +61,19 @@ func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 	open := func() *Publisher {
 		return &Publisher{Dir: dir, Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	}
-	record := open()
+	publisher := open()
 	seen := []audit.Signed{}
 	damage := map[int]func(){
-		2: func() { record = open() },
+		2: func() { publisher = open() },
 		3: func() { must(t, os.RemoveAll(filepath.Join(dir, "tile"))) },
 		4: func() {
 			must(t, os.WriteFile(filepath.Join(dir, "tile/0/000"), []byte("rubbish"), 0o600))
-			record = open()
+			publisher = open()
 		},
-		5: func() { must(t, os.WriteFile(filepath.Join(dir, "checkpoint"), nil, 0o600)); record = open() },
+		5: func() { must(t, os.WriteFile(filepath.Join(dir, "checkpoint"), nil, 0o600)); publisher = open() },
 		6: func() {
 			must(t, os.WriteFile(filepath.Join(dir, "tile/0/001.p/9"), []byte("left by a crash"), 0o600))
-			record = open()
+			publisher = open()
 		},
 	}
 	for step, n := range []int{0, 1, 60, 250, 0, 0, 1} {
@@ -81,14 +81,14 @@ func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 		if harm := damage[step]; harm != nil {
 			harm()
 		}
-		must(t, record.Once())
+		must(t, publisher.Once())
 		if step == 4 { // a file of long ago is looked at when somebody asks for it
-			if _, err := record.Read("tile/0/000"); broker.KindOf(err) != broker.Unavailable {
+			if _, err := publisher.Read("tile/0/000"); broker.KindOf(err) != broker.Unavailable {
 				t.Errorf("rubbish is handed out: %v", err)
 			}
-			must(t, record.Once())
+			must(t, publisher.Once())
 		}
-		signed, err := verifyRecord(t, d, record.Read, seen...)
+		signed, err := verifyRecord(t, d, publisher.Read, seen...)
 		if err != nil || signed.Size != uint64(len(log.Leaves)) {
 			t.Fatalf("step %d: %d of %d events: %v", step, signed.Size, len(log.Leaves), err)
 		}
@@ -119,21 +119,21 @@ func TestBrokerSignsNoContradictingLog(t *testing.T) {
 	other := logtest.NewLive(t, d)
 	honest.AddRefusals(d, 20)
 	other.AddRefusals(d, 40)
-	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest,
+	publisher := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.Once())
-	before, err := record.Read(audit.PathCheckpoint)
+	must(t, publisher.Once())
+	before, err := publisher.Read(audit.PathCheckpoint)
 	must(t, err)
-	record.Events = other
-	if err := record.Once(); !errors.Is(err, audit.ErrForked) {
+	publisher.Events = other
+	if err := publisher.Once(); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("another log: %v", err)
 	}
-	again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: other, Log: record.Log}
+	again := &Publisher{Dir: publisher.Dir, Key: d.LogKey, Events: other, Log: publisher.Log}
 	if err := again.Once(); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("another log, after a restart: %v", err)
 	}
 	short := logtest.NewLive(t, d)
-	back := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: short, Log: record.Log}
+	back := &Publisher{Dir: publisher.Dir, Key: d.LogKey, Events: short, Log: publisher.Log}
 	if err := back.Once(); !errors.Is(err, audit.ErrShrunk) {
 		t.Errorf("an older log, put back: %v", err)
 	}
@@ -149,18 +149,18 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
 	log.AddRefusals(d, 280)
-	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.Once())
+	publisher := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	must(t, publisher.Once())
 	named := map[string]int{}
 	flips := 1000
 	if !soak.On {
 		flips = 200
 	}
 	for i := range flips {
-		name := flipByte(t, record.Dir, i, func(name string) {
-			text, err := os.ReadFile(filepath.Join(record.Dir, audit.PathCheckpoint))
+		name := flipByte(t, publisher.Dir, i, func(name string) {
+			text, err := os.ReadFile(filepath.Join(publisher.Dir, audit.PathCheckpoint))
 			must(t, err)
-			source := tiles.FromFS(os.DirFS(record.Dir))
+			source := tiles.FromFS(os.DirFS(publisher.Dir))
 			signed, err := audit.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
 			if err == nil {
 				_, err = tiles.ReadAfter(tiles.Edge{}, source, signed.LogHead, func(uint64, []byte) {})
@@ -183,20 +183,20 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 func TestPartialTileIsReadOncePerCheckpoint(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := logtest.NewLive(t, d)
-	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.Once())
+	publisher := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	must(t, publisher.Once())
 	path := fmt.Sprintf("tile/0/000.p/%d", len(log.Leaves))
-	want, err := record.Read(path)
+	want, err := publisher.Read(path)
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(record.Dir, path), make([]byte, len(want)), 0o600))
-	if got, err := record.Read(path); err != nil || !slices.Equal(got, want) {
+	must(t, os.WriteFile(filepath.Join(publisher.Dir, path), make([]byte, len(want)), 0o600))
+	if got, err := publisher.Read(path); err != nil || !slices.Equal(got, want) {
 		t.Errorf("with its file altered: %x, %v", got, err)
 	}
 	log.AddRefusals(d, 1)
-	must(t, record.Once())
-	if _, kept := record.partialTiles.Load(path); kept {
+	must(t, publisher.Once())
+	if _, kept := publisher.partialTiles.Load(path); kept {
 		t.Error("the tile of the last checkpoint is still in memory")
 	}
-	_, err = verifyRecord(t, d, record.Read)
+	_, err = verifyRecord(t, d, publisher.Read)
 	must(t, err)
 }

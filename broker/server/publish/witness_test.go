@@ -28,7 +28,7 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	must(t, err)
 	log.Leaves = append(log.Leaves, leaf)
 	fsm.Evolve(log.State, begun)
-	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
+	publisher := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
 
 	origin := fmt.Sprintf("pim-ssh/%s/epoch-2", d.Chain.Deployment())
 	key, err := note.NewEd25519VerifierKey(origin,
@@ -36,10 +36,10 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	must(t, err)
 	verifier, err := note.NewVerifier(key)
 	must(t, err)
-	source := tiles.FromFS(os.DirFS(record.Dir + "/epoch-2"))
+	source := tiles.FromFS(os.DirFS(publisher.Dir + "/epoch-2"))
 	for range 2 {
 		log.AddRefusals(d, 1)
-		must(t, record.Once())
+		must(t, publisher.Once())
 		text, err := source(audit.PathCheckpoint)
 		must(t, err)
 		opened, err := note.Open(text, note.VerifierList(verifier))
@@ -47,6 +47,6 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 		if !strings.HasPrefix(opened.Text, fmt.Sprintf("%s\n%d\n", origin, len(log.Leaves))) {
 			t.Errorf("of %d events:\n%s", len(log.Leaves), text)
 		}
-		must(t, tiles.CheckEnd(source, record.head))
+		must(t, tiles.CheckEnd(source, publisher.head))
 	}
 }

@@ -89,7 +89,7 @@ func (b *Broker) scrapeState(s exporter.Scrape) {
 		events = state.Index()
 		hosts = state.HostList()
 		requests = state.OpenRequests()
-		reviews = len(state.Reviews()) + len(state.Entries())
+		reviews = len(state.Reviews()) + len(state.BreakglassSessions())
 		ends = state.UnconfirmedEnds(now, func(*fsm.Request) bool { return true })
 	})
 	if events == 0 {

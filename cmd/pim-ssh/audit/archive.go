@@ -84,7 +84,7 @@ type archiveRun struct {
 	declaresLost bool
 	config       reader.Config
 	logs         *reader.Logs
-	record       reader.Log // the broker's audit log that events are copied from
+	auditLog     reader.Log // the broker's audit log that events are copied from
 	archive      *archive.Archive
 	result       archiveJSON
 }
@@ -117,7 +117,7 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 	}
 
 	first := r.archive.Newest().Size
-	ends, err := r.logs.ChooseEnds(ctx, r.archive, r.record, r.latest)
+	ends, err := r.logs.ChooseEnds(ctx, r.archive, r.auditLog, r.latest)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		if size <= r.archive.Newest().Size { // a concurrent run has already archived this period
 			continue
 		}
-		err := r.logs.AppendPeriod(ctx, r.archive, r.record, size)
+		err := r.logs.AppendPeriod(ctx, r.archive, r.auditLog, size)
 		if drop && errors.Is(err, fs.ErrPermission) && r.Policy().HasBackupJob() {
 			r.Term.Warn("you cannot write to the archive, so only what the backup job has copied can be dropped")
 			break
@@ -170,7 +170,7 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 		}
 	}
 
-	if r.record, err = r.logs.ToArchive(r.archive); err != nil {
+	if r.auditLog, err = r.logs.ToArchive(r.archive); err != nil {
 		return err
 	}
 	return r.closeGap(ctx)
@@ -183,11 +183,11 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 		return nil
 	}
 
-	r.record = r.logs.LeastDropped(r.result.Dropped)
-	if r.record.First() < r.result.Dropped {
-		r.Term.Warn("the archive lacks events that brokers have dropped; %s still has the events from %d onwards", r.record.Name, r.record.First())
+	r.auditLog = r.logs.LeastDropped(r.result.Dropped)
+	if r.auditLog.First() < r.result.Dropped {
+		r.Term.Warn("the archive lacks events that brokers have dropped; %s still has the events from %d onwards", r.auditLog.Name, r.auditLog.First())
 	}
-	lacking := r.archive.CheckHas(r.record.First())
+	lacking := r.archive.CheckHas(r.auditLog.First())
 	if lacking == nil {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 			"pim-ssh audit archive --declare-lost",
 			"the archive %s: %v", r.result.Archive, lacking)
 	}
-	return r.logs.AppendLost(ctx, r.archive, r.record)
+	return r.logs.AppendLost(ctx, r.archive, r.auditLog)
 }
 
 // drop signs a message that lets brokers delete events up to the end of the newest period that is old enough. It first
@@ -205,7 +205,7 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 // every file is present.
 func (r *archiveRun) drop(ctx context.Context) error {
 	periods := slices.DeleteFunc(r.archive.Periods(), func(p archive.Period) bool {
-		return p.Until > r.latest || p.Size > r.record.Signed.Size
+		return p.Until > r.latest || p.Size > r.auditLog.Signed.Size
 	})
 	if len(periods) == 0 {
 		return nil
@@ -215,7 +215,7 @@ func (r *archiveRun) drop(ctx context.Context) error {
 	if err := r.archive.CheckPresent(ctx); err != nil || p.Size <= r.result.Dropped {
 		return err
 	}
-	if err := r.logs.VerifyUndropped(ctx, r.archive, r.record); err != nil {
+	if err := r.logs.VerifyUndropped(ctx, r.archive, r.auditLog); err != nil {
 		return err
 	}
 

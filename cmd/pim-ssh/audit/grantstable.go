@@ -103,7 +103,7 @@ func endingCell(a *summary.Access) term.Cell {
 		cell.Tone = term.Danger
 	case string(broker.PhaseActive), string(broker.PhaseWaiting):
 		cell.Tone = term.Normal
-	case summary.EntryOpen:
+	case summary.BreakglassOpen:
 		cell.Tone = term.Waiting
 	}
 	return cell

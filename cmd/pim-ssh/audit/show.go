@@ -29,7 +29,7 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
   pim-ssh audit show e-1@db1`,
 		Args: cli.OneArg("ID", "pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !summary.IsEntry(args[0]) {
+			if !summary.IsBreakglass(args[0]) {
 				if err := client.CheckID(args[0]); err != nil {
 					return err
 				}

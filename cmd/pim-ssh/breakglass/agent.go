@@ -39,7 +39,7 @@ type custodianAgent struct {
 }
 
 // gatherCustodians starts a custodianAgent, and collects keys until it has as many as the policy requires.
-func gatherCustodians(ctx context.Context, env *cli.Env, k kit, flags entryFlags) (*custodianAgent, error) {
+func gatherCustodians(ctx context.Context, env *cli.Env, k kit, flags sessionFlags) (*custodianAgent, error) {
 	runtime, err := env.RuntimeDir()
 	if err != nil {
 		return nil, err

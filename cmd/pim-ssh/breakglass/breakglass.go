@@ -26,13 +26,13 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
-// entryFlags holds the flags shared by the commands that log in to a host.
-type entryFlags struct {
+// sessionFlags holds the flags shared by the commands that log in to a host.
+type sessionFlags struct {
 	keys []string
 	via  string
 }
 
-func (f *entryFlags) addTo(cmd *cobra.Command, env *cli.Env) {
+func (f *sessionFlags) addTo(cmd *cobra.Command, env *cli.Env) {
 	cmd.Flags().StringArrayVar(&f.keys, "key", nil, "use the custodian's key in `FILE` (repeatable)")
 	cmd.Flags().StringVar(&f.via, "via", "", "connect through `BASTION`; write YOU@HOST to use your own login there")
 	_ = cmd.RegisterFlagCompletionFunc("via", cli.Complete(env, bastions)) // fails only for an unknown flag

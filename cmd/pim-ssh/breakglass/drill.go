@@ -31,7 +31,7 @@ type drillJSON struct {
 }
 
 func drillCommand(env *cli.Env) *cobra.Command {
-	var flags entryFlags
+	var flags sessionFlags
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "drill HOST... | --all",
@@ -65,7 +65,7 @@ func drillCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) error {
+func drill(ctx context.Context, env *cli.Env, names []string, flags sessionFlags) error {
 	seen := refreshHosts(ctx, env)
 	k, err := newKit(ctx, env, names)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 func openCommand(env *cli.Env) *cobra.Command {
-	var flags entryFlags
+	var flags sessionFlags
 	var address string
 	cmd := &cobra.Command{
 		Use:   "open HOST",
@@ -45,7 +45,7 @@ func openCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func open(ctx context.Context, env *cli.Env, host, address string, flags entryFlags) error {
+func open(ctx context.Context, env *cli.Env, host, address string, flags sessionFlags) error {
 	k, err := kitToOpen(ctx, env, host, flags)
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 }
 
 // kitToOpen returns a kit with the host first, and then its bastion if that needs break-glass too.
-func kitToOpen(ctx context.Context, env *cli.Env, host string, flags entryFlags) (kit, error) {
+func kitToOpen(ctx context.Context, env *cli.Env, host string, flags sessionFlags) (kit, error) {
 	c, err := env.Offline()
 	if err != nil && len(flags.keys) > 0 {
 		env.Term.Warn("%s", err)

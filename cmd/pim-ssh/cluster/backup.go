@@ -128,7 +128,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		return cli.Usage(backupHint, "%v", cmp.Or(err, errors.New("backups are always encrypted, so --to KEY is required")))
 	}
 
-	write := func(r brokerRecord) (backupJSON, error) { return writeFile(r, path, keys) }
+	write := func(r brokerAuditLog) (backupJSON, error) { return writeFile(r, path, keys) }
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		dir, err := backup.Lock(path)
 		if err != nil {
@@ -158,9 +158,9 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	slices.SortStableFunc(all, func(a, b reader.Log) int { return cmp.Compare(b.Signed.Size, a.Signed.Size) })
 	for i, r := range all {
 		var written backupJSON
-		record := brokerRecord{Log: r, env: env, checks: logs.Checks(r)}
+		auditLog := brokerAuditLog{Log: r, env: env, checks: logs.Checks(r)}
 		if err = r.Err; err == nil {
-			written, err = write(record)
+			written, err = write(auditLog)
 		}
 		if err == nil {
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
@@ -169,8 +169,8 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		// which is compared with all others and so shows that every broker has lost them. Do not save its checkpoint,
 		// because that would overwrite the evidence of the loss.
 		if i == 0 && auditlog.LacksEvents(err) {
-			record.wentBack = true
-			if written, err = write(record); err == nil {
+			auditLog.wentBack = true
+			if written, err = write(auditLog); err == nil {
 				env.Term.Warn("this backup contradicts a checkpoint saved on this computer, so keep your earlier backups; %s",
 					auditlog.HintSnapshot)
 				return printBackup(env, written, path)
@@ -188,18 +188,18 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: the audit log could not be verified and saved from any broker")
 }
 
-// brokerRecord is one broker's audit log, with the data to verify it against.
-type brokerRecord struct {
+// brokerAuditLog is one broker's audit log, with the data to verify it against.
+type brokerAuditLog struct {
 	reader.Log
 	env    *cli.Env
-	checks verifylog.Record
+	checks verifylog.AuditLog
 
 	wentBack bool // the log has lost events, so do not compare it with earlier audits and backups
 }
 
 // verify verifies the audit log after the snapshot from, and calls take with each event. Whatever take has written may
 // be trusted only if verify returns no error.
-func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Event, []byte) error) (verifylog.Verified, error) {
+func (r brokerAuditLog) verify(from *carryover.Carryover, take func(verifylog.Event, []byte) error) (verifylog.Verified, error) {
 	var failed error
 	r.checks.From = from
 	r.checks.Now = noLimit
@@ -226,19 +226,19 @@ func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Even
 }
 
 // result describes a backup that ends at this audit log's checkpoint.
-func (r brokerRecord) result(file string, epoch, archived uint64) backupJSON {
+func (r brokerAuditLog) result(file string, epoch, archived uint64) backupJSON {
 	return backupJSON{File: file, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker, Epoch: epoch,
 		Archived: archived}
 }
 
 // writeFile verifies an audit log while writing it to a backup file. If verification fails, no file is left behind.
-func writeFile(r brokerRecord, path string, keys []age.Recipient) (backupJSON, error) {
+func writeFile(r brokerAuditLog, path string, keys []age.Recipient) (backupJSON, error) {
 	from, err := r.Carryover()
 	if err != nil {
 		return backupJSON{}, err
 	}
 	var found verifylog.Verified
-	err = writeEncrypted(path, backup.Record, backup.Head{Signed: r.Signed.Text, From: from}, keys, func(out *backup.Writer) error {
+	err = writeEncrypted(path, backup.BackupKind, backup.Head{Signed: r.Signed.Text, From: from}, keys, func(out *backup.Writer) error {
 		filing := backup.Filing{Of: from}
 		found, err = r.verify(from, func(_ verifylog.Event, leaf []byte) error {
 			filing.See(leaf)

@@ -32,7 +32,7 @@ type partPlan struct {
 }
 
 // add backs up the events of an audit log that the directory does not have yet.
-func (s series) add(r brokerRecord) (backupJSON, error) {
+func (s series) add(r brokerAuditLog) (backupJSON, error) {
 	plan, err := s.plan(&r)
 	if err != nil {
 		return backupJSON{}, err
@@ -74,7 +74,7 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 }
 
 // write verifies the audit log after the snapshot from, and writes the new events as one part.
-func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
+func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
 	head := backup.Head{Signed: r.Signed.Text, After: plan.after}
 	if plan.after.Size == 0 {
 		head.From = from
@@ -100,7 +100,7 @@ func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover,
 
 // plan decides whether to continue the newest series or start a new one. It also adds that series' last checkpoint to
 // r's checks, so that verification fails if the audit log has lost events and no restore explains it.
-func (s series) plan(r *brokerRecord) (partPlan, error) {
+func (s series) plan(r *brokerAuditLog) (partPlan, error) {
 	newest := s.dir.Newest
 	next := partPlan{Series: s.dir.Begin()}
 	next.Deployment = r.checks.Pinned.Deployment()

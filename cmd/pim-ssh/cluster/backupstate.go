@@ -39,7 +39,7 @@ func (v *verifiedState) path() (string, error) {
 
 // load returns the saved snapshot, or nil if it is unusable. The audit log must extend the snapshot, the broker must
 // still have all events after it, and it must not reach past index.
-func (v *verifiedState) load(r brokerRecord, index uint64) *carryover.Carryover {
+func (v *verifiedState) load(r brokerAuditLog, index uint64) *carryover.Carryover {
 	path, err := v.path()
 	if err != nil || index == 0 {
 		return nil

@@ -164,7 +164,7 @@ func readIdentities(path string) ([]age.Identity, error) {
 // nextEpoch returns the number of the epoch to start: --epoch, or else one more than the highest that this computer
 // knows.
 func (r *restoration) nextEpoch() (uint64, error) {
-	newest := r.record.State.Epoch().Number
+	newest := r.auditLog.State.Epoch().Number
 	for _, seen := range r.saved {
 		newest = max(newest, seen.Epoch)
 	}
@@ -187,14 +187,14 @@ func (r *restoration) sign(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	head, _ := r.record.Tree.Head(r.record.Tree.Size())
+	head, _ := r.auditLog.Tree.Head(r.auditLog.Tree.Size())
 	h, err := r.Head(statement.KindRestore, restoreLife)
 	if err != nil {
 		return err
 	}
 	body := statement.Restore{Head: h, Epoch: epoch, Size: head.Size, Root: head.Root, Why: r.flags.why,
 		Despite: r.flags.despite, Backup: r.backupEnd()}
-	if !allReadRestoreFields(r.record.State) {
+	if !allReadRestoreFields(r.auditLog.State) {
 		body.Despite = body.DespiteText()
 		body.Backup = statement.BackupEnd{}
 	}
@@ -239,14 +239,14 @@ var releaseBeforeRules7 = regexp.MustCompile(`^0\.[0-3]\.`)
 func (r *restoration) check(proof statement.Proof) error {
 	command, err := fsm.CommandFor(proof, r.Clock())
 	if err == nil {
-		_, err = fsm.Decide(r.record.State, command.WithRulesOf(r.record.State))
+		_, err = fsm.Decide(r.auditLog.State, command.WithRulesOf(r.auditLog.State))
 	}
 	return err
 }
 
 // confirm shows what will be signed, and asks for confirmation. It returns an error if the user declines.
 func (r *restoration) confirm(ctx context.Context, body statement.Restore, custodians []custodian) error {
-	state := r.record.State
+	state := r.auditLog.State
 	now := r.Clock()
 	var ends []string
 	for _, one := range state.Grants() {
@@ -263,7 +263,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 	card := term.Card{Title: fmt.Sprintf("restore, epoch %d", body.Epoch), Fields: []term.Field{
 		term.NewField("events", fmt.Sprintf("%d, root %s", body.Size, body.Root)),
 		{Label: "archived", Lines: r.archived()},
-		term.NewField("newest", r.Time(r.record.Last)),
+		term.NewField("newest", r.Time(r.auditLog.Last)),
 		term.NewField("policy", fmt.Sprintf("revision %d", state.Chain().Ref().Revision)),
 		term.NewField("brokers", cli.List(r.brokers())),
 		{Label: "custodians", Lines: custodianNames(custodians)},
@@ -291,7 +291,7 @@ func (r *restoration) losses() []string {
 		known = fmt.Sprintf(" (at least %d events)", r.lacks)
 	}
 	return []string{
-		fmt.Sprintf("everything recorded after %s%s, such as:", r.Time(r.record.Last), known),
+		fmt.Sprintf("everything recorded after %s%s, such as:", r.Time(r.auditLog.Last), known),
 		"blocks, host enrolments and removals, MFA changes, reviews,",
 		"and the audit log of grants, logins and commands",
 		"hosts will report break-glass and console sessions again, and send back newer policy revisions",
@@ -320,7 +320,7 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 	}
 
 	tree := tiles.TreeAfter(r.backup.From.Edge(), nil)
-	return writeEncrypted(r.flags.file, backup.Restore, backup.Head{Signed: text, From: r.backup.From}, to, func(out *backup.Writer) error {
+	return writeEncrypted(r.flags.file, backup.RestoreKind, backup.Head{Signed: text, From: r.backup.From}, to, func(out *backup.Writer) error {
 		add := func(leaf []byte, err error) error {
 			tree.Add(leaf)
 			return cmp.Or(err, out.Add(leaf))
@@ -344,11 +344,11 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 }
 
 func (r *restoration) print(body statement.Restore) error {
-	blocks := block.Missing(r.Env, r.record.State, r.record.Last)
+	blocks := block.Missing(r.Env, r.auditLog.State, r.auditLog.Last)
 	if r.JSON() {
 		return r.Term.JSON(restoreJSON{File: r.flags.file, Epoch: body.Epoch, Events: body.Size, Root: body.Root,
 			Policy:  body.Policy.Revision,
-			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.record.Last, Archived: r.backup.From.Size(), Blocks: blocks})
+			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.auditLog.Last, Archived: r.backup.From.Size(), Blocks: blocks})
 	}
 
 	name := filepath.Base(r.flags.file)
@@ -363,18 +363,18 @@ func (r *restoration) print(body statement.Restore) error {
 			"has the old hash tiles")
 	}
 
-	r.Term.Info("then repeat the changes that were made after %s:", r.Time(r.record.Last))
+	r.Term.Info("then repeat the changes that were made after %s:", r.Time(r.auditLog.Last))
 	for _, command := range blocks {
 		r.Term.Warn("  the backup lacks this block: %s", command)
 	}
 	r.Term.Warn("  ask who else was blocked: this computer knows only what was blocked when you last ran pim-ssh block")
-	if len(r.Policy().Issuers) > 0 && r.record.State.Rules() < feature.RestoreEndsSSO {
+	if len(r.Policy().Issuers) > 0 && r.auditLog.State.Rules() < feature.RestoreEndsSSO {
 		r.Term.Warn("  SSO sessions from before the restore, also of blocked users, work until you run: pim-ssh cluster rules 8")
 	}
 
 	removed := r.RemovedHosts()
 	for _, name := range slices.Sorted(maps.Keys(removed)) {
-		if host, isBack := r.record.State.Host(name); isBack && host.Identity == removed[name].Identity {
+		if host, isBack := r.auditLog.State.Host(name); isBack && host.Identity == removed[name].Identity {
 			r.Term.Warn("  the backup lacks this removal: pim-ssh host remove %s --why %s", name, cli.ShellWord(removed[name].Why))
 		}
 	}
@@ -382,7 +382,7 @@ func (r *restoration) print(body statement.Restore) error {
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
 	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +
 		"expired; then it needs a new token")
-	if rules := r.record.State.Rules(); rules < event.Rules {
+	if rules := r.auditLog.State.Rules(); rules < event.Rules {
 		r.Term.Info("  the backup uses rules version %d; if you raised the version since then, run: pim-ssh cluster rules", rules)
 	}
 	return nil

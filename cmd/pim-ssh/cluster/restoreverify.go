@@ -30,12 +30,12 @@ import (
 // restoration is a restore that is being signed.
 type restoration struct {
 	*cli.Connection
-	flags  restoreFlags
-	backup *backup.Backup
-	record verifylog.Sound
-	added  [][]byte // events that adopt policies newer than the backup's
-	saved  []verifylog.Seen
-	lacks  uint64 // see restoreJSON.Lacks
+	flags    restoreFlags
+	backup   *backup.Backup
+	auditLog verifylog.Sound
+	added    [][]byte // events that adopt policies newer than the backup's
+	saved    []verifylog.Seen
+	lacks    uint64 // see restoreJSON.Lacks
 }
 
 // read verifies the backup, and appends any newer policy revisions that this computer has.
@@ -50,15 +50,15 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 		r.Term.Warn("cannot tell whether newer parts are missing: %v", r.backup.Doubt)
 	}
 
-	if r.record, err = r.backup.Verify(r.Chain(), noLimit); err != nil {
+	if r.auditLog, err = r.backup.Verify(r.Chain(), noLimit); err != nil {
 		return cli.Invalid(otherBackupHint(err), "cannot verify the backup %s: %v", r.flags.backup, err)
 	}
-	warnOfFaults(r.Env, r.record.Verified)
-	if err := r.Adopt(r.record.Chain.Packed(0)); err != nil {
+	warnOfFaults(r.Env, r.auditLog.Verified)
+	if err := r.Adopt(r.auditLog.Chain.Packed(0)); err != nil {
 		return err
 	}
 
-	state := r.record.State
+	state := r.auditLog.State
 	for revision := state.Chain().Ref().Revision + 1; revision <= r.Chain().Ref().Revision; revision++ {
 		if err := r.raiseRules(ctx, state); err != nil {
 			return err
@@ -221,7 +221,7 @@ func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.
 			return err
 		}
 		fsm.Evolve(state, e)
-		r.record.Tree.Add(leaf)
+		r.auditLog.Tree.Add(leaf)
 		r.added = append(r.added, leaf)
 	}
 	return nil
@@ -229,7 +229,7 @@ func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.
 
 // backupEnd is where the backup ends, without the events that were added to it.
 func (r *restoration) backupEnd() statement.BackupEnd {
-	return statement.BackupEnd{Events: r.record.Signed.Size, Epoch: r.record.Epoch}
+	return statement.BackupEnd{Events: r.auditLog.Signed.Size, Epoch: r.auditLog.Epoch}
 }
 
 // compare checks the backup against known checkpoints. It is normal for this computer to have seen a checkpoint later
@@ -249,12 +249,12 @@ func (r *restoration) compare() (err error) {
 	}
 
 	end := r.backupEnd()
-	if err := r.record.CheckHostsWithin(end); err != nil && r.flags.despite == "" {
+	if err := r.auditLog.CheckHostsWithin(end); err != nil && r.flags.despite == "" {
 		return broker.Refusef(broker.Conflict, "use a different backup, or give a reason with --despite TEXT", "%v", err)
 	}
 
 	var wrong []string
-	for _, lost := range r.record.Missing(r.saved) {
+	for _, lost := range r.auditLog.Missing(r.saved) {
 		if lost.Epoch == end.Epoch {
 			r.countLacking(lost)
 		}
@@ -264,7 +264,7 @@ func (r *restoration) compare() (err error) {
 			r.Term.Warn("the backup is from before epoch %d, so everything that %s signed in that epoch will be lost", lost.Epoch, lost.Broker)
 		}
 	}
-	for _, lost := range r.record.Missing(demanded) {
+	for _, lost := range r.auditLog.Missing(demanded) {
 		r.countLacking(lost)
 		wrong = append(wrong, r.describe(lost))
 	}
@@ -279,7 +279,7 @@ func (r *restoration) compare() (err error) {
 			end.Events, strings.Join(wrong, ", "))
 	case len(wrong) > 0:
 		r.Term.Warn("events that are missing from the backup will be undone: %s", strings.Join(wrong, ", "))
-	case r.flags.despite != "" && r.record.CheckHosts() == nil:
+	case r.flags.despite != "" && r.auditLog.CheckHosts() == nil:
 		r.Term.Info("this restore does not require --despite; the flag makes auditors accept a backup that " +
 			"contradicts their saved checkpoints")
 	}
@@ -297,22 +297,22 @@ func (r *restoration) demandedCheckpoints() (all []verifylog.Seen, err error) {
 		if err != nil {
 			return nil, cli.Invalid("give a checkpoint file from this deployment", "%s: %v", path, err)
 		}
-		if !r.record.Tree.Covers(signed.Size) {
+		if !r.auditLog.Tree.Covers(signed.Size) {
 			r.Term.Warn("%s cannot be compared with the backup: the %d events that it covers are all archived", path, signed.Size)
 		}
-		all = append(all, verifylog.Seen{Signed: signed, Epoch: r.record.Epoch})
+		all = append(all, verifylog.Seen{Signed: signed, Epoch: r.auditLog.Epoch})
 	}
 	return all, nil
 }
 
 func (r *restoration) countLacking(lost verifylog.Seen) {
-	if size := r.record.Signed.Size; lost.Size > size {
+	if size := r.auditLog.Signed.Size; lost.Size > size {
 		r.lacks = max(r.lacks, lost.Size-size)
 	}
 }
 
 func (r *restoration) describe(lost verifylog.Seen) string {
-	if lost.Size > r.record.Signed.Size {
+	if lost.Size > r.auditLog.Signed.Size {
 		return fmt.Sprintf("%s signed %d events", lost.Broker, lost.Size)
 	}
 	return fmt.Sprintf("%s signed %d events that differ from the backup's", lost.Broker, lost.Size)

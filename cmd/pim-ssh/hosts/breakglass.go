@@ -18,17 +18,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Entry is a break-glass or console session on a host that nobody has reviewed yet.
-type Entry struct {
+// BreakglassSession is a break-glass or console session on a host that nobody has reviewed yet.
+type BreakglassSession struct {
 	view       api.EntryView
 	entered    statement.Report
 	left       statement.Report // the logout report; zero while the session is open
 	unverified error            // why the host's signature could not be verified; nil if it was
-	drill      *drill           // if set, this Entry represents a whole drill, and the other fields describe the drill's first session
+	drill      *drill           // if set, this BreakglassSession represents a whole drill, and the other fields describe the drill's first session
 }
 
-// entryJSON is the JSON form of an Entry in `inbox`, `status` and `show`.
-type entryJSON struct {
+// breakglassJSON is the JSON form of a BreakglassSession in `inbox`, `status` and `show`.
+type breakglassJSON struct {
 	Entry      string                `json:"entry"` // e-N@HOST
 	Host       statement.HostName    `json:"host"`
 	How        string                `json:"how"` // break-glass, console or gap
@@ -44,11 +44,11 @@ type entryJSON struct {
 }
 
 // ID returns the ID of the session (e-N@HOST) or drill (d-N).
-func (e Entry) ID() string {
+func (e BreakglassSession) ID() string {
 	if e.drill != nil {
 		return e.view.Drill
 	}
-	return summary.EntryID(e.entered.Session, e.entered.Host)
+	return summary.BreakglassID(e.entered.Session, e.entered.Host)
 }
 
 // enteredBy returns who logged in: the custodians, or the account at the console. For a report that sessions may have
@@ -61,14 +61,14 @@ func enteredBy(r statement.Report) string {
 	switch {
 	case len(names) > 0:
 		return strings.Join(names, ", ")
-	case summary.EntryKind(r) == summary.ByConsole:
+	case summary.BreakglassKind(r) == summary.ByConsole:
 		return string(r.Account)
 	}
 	return strings.Join(r.Items, "; ")
 }
 
 // credentials returns how the user logged in: the custodians' keys, or the console's terminal.
-func (e Entry) credentials() []string {
+func (e BreakglassSession) credentials() []string {
 	var lines []string
 	for _, item := range e.entered.Items {
 		lines = append(lines, strings.TrimPrefix(item, statement.ItemCustodian))
@@ -77,9 +77,9 @@ func (e Entry) credentials() []string {
 }
 
 // JSON returns the session as commands print it with -o json.
-func (e Entry) JSON() any {
-	out := entryJSON{
-		Entry: e.ID(), Host: e.entered.Host, How: summary.EntryKind(e.entered), At: e.view.At, Over: e.left.At,
+func (e BreakglassSession) JSON() any {
+	out := breakglassJSON{
+		Entry: e.ID(), Host: e.entered.Host, How: summary.BreakglassKind(e.entered), At: e.view.At, Over: e.left.At,
 		Custodians: e.entered.Custodians(), Items: e.entered.Items, Recordings: []string{}, More: e.view.More,
 		Signed: e.unverified == nil,
 	}
@@ -95,16 +95,16 @@ func (e Entry) JSON() any {
 	return out
 }
 
-// Entries returns the unreviewed break-glass and console sessions, with the sessions of each drill combined into one
+// BreakglassSessions returns the unreviewed break-glass and console sessions, with the sessions of each drill combined into one
 // Entry. It warns about invalid reports and counts them.
-func Entries(ctx context.Context, c *cli.Connection) (all []Entry, invalid int, err error) {
-	all, invalid, err = singleEntries(ctx, c)
+func BreakglassSessions(ctx context.Context, c *cli.Connection) (all []BreakglassSession, invalid int, err error) {
+	all, invalid, err = singleSessions(ctx, c)
 	return foldDrills(all, c.Clock()), invalid, err
 }
 
-// singleEntries returns the unreviewed sessions without combining drills. Brokers show them only to operators, auditors
+// singleSessions returns the unreviewed sessions without combining drills. Brokers show them only to operators, auditors
 // and stewards, and brokers of version 0.1.0 do not track them.
-func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid int, err error) {
+func singleSessions(ctx context.Context, c *cli.Connection) (all []BreakglassSession, invalid int, err error) {
 	if !c.Oversees() {
 		return nil, 0, nil
 	}
@@ -127,7 +127,7 @@ func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid
 	}
 
 	for _, view := range views {
-		one, err := verifyEntry(c, view, hosts)
+		one, err := verifyBreakglass(c, view, hosts)
 		if err != nil {
 			c.Term.Warn("ignored an invalid report of a break-glass or console session on %s from the broker: %s", view.Host, err)
 			continue
@@ -137,29 +137,29 @@ func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid
 	return all, len(views) - len(all), nil
 }
 
-// EntriesOrWarn is like Entries, but turns an error into a warning. It is for commands whose main output is useful
+// BreakglassOrWarn is like Entries, but turns an error into a warning. It is for commands whose main output is useful
 // without the sessions.
-func EntriesOrWarn(ctx context.Context, c *cli.Connection) []Entry {
-	all, _, err := Entries(ctx, c)
+func BreakglassOrWarn(ctx context.Context, c *cli.Connection) []BreakglassSession {
+	all, _, err := BreakglassSessions(ctx, c)
 	if err != nil && ctx.Err() == nil {
 		c.Term.Warn("cannot list break-glass and console sessions: %s", err)
 	}
 	return all
 }
 
-// verifyEntry decodes and verifies a session's login and logout reports. If the host has since been removed or
-// reinstalled, its signature cannot be checked, and the Entry is marked as unverified.
-func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.HostName]client.Host) (Entry, error) {
+// verifyBreakglass decodes and verifies a session's login and logout reports. If the host has since been removed or
+// reinstalled, its signature cannot be checked, and the BreakglassSession is marked as unverified.
+func verifyBreakglass(c *cli.Connection, view api.EntryView, hosts map[statement.HostName]client.Host) (BreakglassSession, error) {
 	opened, err := statement.Open(view.Report)
 	if err != nil {
-		return Entry{}, err
+		return BreakglassSession{}, err
 	}
 	report, is := opened.Body.(statement.Report)
 	if !is || report.What != statement.HostEntered || report.Host != view.Host {
-		return Entry{}, errors.New("the report does not describe a session on that host")
+		return BreakglassSession{}, errors.New("the report does not describe a session on that host")
 	}
 
-	e := Entry{view: view, entered: report}
+	e := BreakglassSession{view: view, entered: report}
 	_, e.unverified = hosts[report.Host].Report(&view.Report, statement.HostEntered)
 	if view.Left == nil {
 		return e, nil
@@ -167,25 +167,25 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 
 	signedLeft, err := statement.Open(*view.Left)
 	if err != nil {
-		return Entry{}, err
+		return BreakglassSession{}, err
 	}
 	left, is := signedLeft.Body.(statement.Report)
 	_, unsigned := hosts[report.Host].Report(view.Left, statement.HostLeft)
 	if !is || left.What != statement.HostLeft || left.Session != report.Session || (e.unverified == nil && unsigned != nil) {
-		return Entry{}, errors.New("the logout report belongs to another session or machine")
+		return BreakglassSession{}, errors.New("the logout report belongs to another session or machine")
 	}
 	e.left = left
 	return e, nil
 }
 
 // text describes the session in one line.
-func (e Entry) text(now statement.Time) string {
+func (e BreakglassSession) text(now statement.Time) string {
 	when := cli.Ago(e.view.At, now)
 	if e.drill != nil {
 		return fmt.Sprintf("%s logged in to %s in a drill%s %s", enteredBy(e.entered), cli.Count(len(e.drill.hosts()), "host"),
 			cli.Unverified, when)
 	}
-	switch summary.EntryKind(e.entered) {
+	switch summary.BreakglassKind(e.entered) {
 	case summary.ByBreakglass:
 		return fmt.Sprintf("%s logged in to %s with break-glass keys %s", enteredBy(e.entered), e.entered.Host, when)
 	case summary.ByConsole:
@@ -195,12 +195,12 @@ func (e Entry) text(now statement.Time) string {
 	return fmt.Sprintf("%s may have missed a break-glass or console session (%s)", e.entered.Host, enteredBy(e.entered))
 }
 
-// maxWarned is the maximum number of sessions that WarnOfEntries lists individually.
+// maxWarned is the maximum number of sessions that WarnOfBreakglass lists individually.
 const maxWarned = 5
 
 // newestFirst returns the sessions sorted with open ones first, and then from newest to oldest.
-func newestFirst(all []Entry) []Entry {
-	return slices.SortedStableFunc(slices.Values(all), func(a, b Entry) int {
+func newestFirst(all []BreakglassSession) []BreakglassSession {
+	return slices.SortedStableFunc(slices.Values(all), func(a, b BreakglassSession) int {
 		if in := a.left.At == 0; in != (b.left.At == 0) {
 			if in {
 				return -1
@@ -211,8 +211,8 @@ func newestFirst(all []Entry) []Entry {
 	})
 }
 
-// WarnOfEntries warns about sessions that are waiting for review. Commands call it after their main output.
-func WarnOfEntries(c *cli.Connection, all []Entry) {
+// WarnOfBreakglass warns about sessions that are waiting for review. Commands call it after their main output.
+func WarnOfBreakglass(c *cli.Connection, all []BreakglassSession) {
 	for i, e := range newestFirst(all) {
 		if i == maxWarned {
 			c.Term.Warn("%d more break-glass or console sessions are waiting for review: pim-ssh inbox", len(all)-i)
@@ -224,7 +224,7 @@ func WarnOfEntries(c *cli.Connection, all []Entry) {
 
 // Key identifies the session uniquely. ID does not, because two machines that used the same host name can each have a
 // session with the same ID.
-func (e Entry) Key() string {
+func (e BreakglassSession) Key() string {
 	if e.drill != nil {
 		return e.ID()
 	}
@@ -232,32 +232,32 @@ func (e Entry) Key() string {
 }
 
 // InboxRow returns the session's row in the inbox table.
-func (e Entry) InboxRow(now statement.Time) []string {
+func (e BreakglassSession) InboxRow(now statement.Time) []string {
 	if e.drill != nil {
 		return []string{e.ID(), enteredBy(e.entered), "drill" + cli.Unverified, cli.Count(len(e.drill.hosts()), "host"), "review",
-			cli.Ago(e.view.At, now), cli.Count(len(e.drill.entries), "login") + " with break-glass keys"}
+			cli.Ago(e.view.At, now), cli.Count(len(e.drill.breakglass), "login") + " with break-glass keys"}
 	}
 	credentials := strings.Join(e.credentials(), "; ")
 	if e.unverified != nil {
 		credentials += cli.Unverified
 	}
-	return []string{e.ID(), enteredBy(e.entered), summary.EntryKind(e.entered), string(e.entered.Host), "review",
+	return []string{e.ID(), enteredBy(e.entered), summary.BreakglassKind(e.entered), string(e.entered.Host), "review",
 		cli.Ago(e.view.At, now), credentials}
 }
 
 // IsOpen reports whether somebody may still be logged in.
-func (e Entry) IsOpen(doc *policy.Document, now statement.Time) bool {
-	hasEnded := e.left.At != 0 || e.view.LeftArchived || summary.EntryKind(e.entered) == summary.ByGap
-	return !hasEnded && now < e.view.At.Add(fsm.LongestEntry(doc))
+func (e BreakglassSession) IsOpen(doc *policy.Document, now statement.Time) bool {
+	hasEnded := e.left.At != 0 || e.view.LeftArchived || summary.BreakglassKind(e.entered) == summary.ByGap
+	return !hasEnded && now < e.view.At.Add(fsm.LongestBreakglass(doc))
 }
 
 // MayReview reports whether a user may review the session.
-func (e Entry) MayReview(doc *policy.Document, person statement.Person) bool {
-	return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: e.custodians()}, person)
+func (e BreakglassSession) MayReview(doc *policy.Document, person statement.Person) bool {
+	return fsm.MayReviewBreakglass(doc, fsm.BreakglassSession{Custodians: e.custodians()}, person)
 }
 
 // custodians returns the sorted names of the custodians who logged in.
-func (e Entry) custodians() []string {
+func (e BreakglassSession) custodians() []string {
 	var names []string
 	for _, custodian := range e.entered.Custodians() {
 		names = append(names, custodian.Name)
@@ -266,12 +266,12 @@ func (e Entry) custodians() []string {
 	return names
 }
 
-// entriesAt returns the IDs of the sessions on one host, including sessions that belong to drills.
-func entriesAt(all []Entry, host statement.HostName) []string {
+// breakglassAt returns the IDs of the sessions on one host, including sessions that belong to drills.
+func breakglassAt(all []BreakglassSession, host statement.HostName) []string {
 	var ids []string
 	for _, e := range all {
 		if e.drill != nil {
-			ids = append(ids, entriesAt(e.drill.entries, host)...)
+			ids = append(ids, breakglassAt(e.drill.breakglass, host)...)
 		} else if e.entered.Host == host {
 			ids = append(ids, e.ID())
 		}
@@ -279,9 +279,9 @@ func entriesAt(all []Entry, host statement.HostName) []string {
 	return ids
 }
 
-// entriesOnHosts returns the sessions and drills that involve any of the hosts.
-func entriesOnHosts(all []Entry, hosts []Host) []Entry {
-	return slices.DeleteFunc(slices.Clone(all), func(e Entry) bool {
-		return !slices.ContainsFunc(hosts, func(h Host) bool { return len(h.Entries) > 0 && len(entriesAt([]Entry{e}, h.Name)) > 0 })
+// breakglassOnHosts returns the sessions and drills that involve any of the hosts.
+func breakglassOnHosts(all []BreakglassSession, hosts []Host) []BreakglassSession {
+	return slices.DeleteFunc(slices.Clone(all), func(e BreakglassSession) bool {
+		return !slices.ContainsFunc(hosts, func(h Host) bool { return len(h.Entries) > 0 && len(breakglassAt([]BreakglassSession{e}, h.Name)) > 0 })
 	})
 }

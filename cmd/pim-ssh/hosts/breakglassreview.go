@@ -16,7 +16,7 @@ import (
 )
 
 // Card returns a card with all details of the session.
-func (e Entry) Card(env *cli.Env) term.Card {
+func (e BreakglassSession) Card(env *cli.Env) term.Card {
 	if e.drill != nil {
 		return e.drillCard(env)
 	}
@@ -26,7 +26,7 @@ func (e Entry) Card(env *cli.Env) term.Card {
 		over = []string{env.Time(e.left.At)}
 	case e.view.LeftArchived:
 		over = []string{"yes" + cli.Unverified, "the details are only in the archive: pim-ssh audit show " + e.ID()}
-	case summary.EntryKind(e.entered) == summary.ByGap:
+	case summary.BreakglassKind(e.entered) == summary.ByGap:
 		over = nil
 	}
 
@@ -37,7 +37,7 @@ func (e Entry) Card(env *cli.Env) term.Card {
 
 	fields := []term.Field{
 		term.NewField("host", string(e.entered.Host)),
-		term.NewField("how", summary.EntryKind(e.entered)),
+		term.NewField("how", summary.BreakglassKind(e.entered)),
 		{Label: "who", Lines: e.credentials()},
 		term.NewField("started", env.Time(e.view.At)),
 		{Label: "ended", Lines: over},
@@ -57,7 +57,7 @@ func (e Entry) Card(env *cli.Env) term.Card {
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9_./-]+$`)
 
 // replays returns the commands that show the recordings.
-func (e Entry) replays() []string {
+func (e BreakglassSession) replays() []string {
 	var lines []string
 	for _, item := range e.left.Items {
 		recording, is := strings.CutPrefix(item, statement.ItemRecording)
@@ -68,23 +68,23 @@ func (e Entry) replays() []string {
 	return lines
 }
 
-// findEntry finds a drill by d-N, or a session by e-N@HOST. A plain e-N works if only one host has that session. If two
+// findBreakglass finds a drill by d-N, or a session by e-N@HOST. A plain e-N works if only one host has that session. If two
 // machines that used the same host name both have it, the older session is returned.
-func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error) {
+func findBreakglass(ctx context.Context, c *cli.Connection, id string) (BreakglassSession, error) {
 	if err := c.RequireOversight(cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards can "+
 		"see break-glass and console sessions", id)); err != nil {
-		return Entry{}, err
+		return BreakglassSession{}, err
 	}
 
-	all, _, err := singleEntries(ctx, c)
+	all, _, err := singleSessions(ctx, c)
 	if err != nil {
-		return Entry{}, err
+		return BreakglassSession{}, err
 	}
 	if strings.HasPrefix(id, "d-") {
 		all = foldDrills(all, c.Clock())
 	}
 
-	var found []Entry
+	var found []BreakglassSession
 	for _, e := range all {
 		if e.ID() == id || e.entered.Session == id {
 			found = append(found, e)
@@ -93,17 +93,17 @@ func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error)
 
 	switch {
 	case len(found) == 0:
-		return Entry{}, cli.Missing("pim-ssh inbox", "no break-glass or console session %s is waiting for review", id)
+		return BreakglassSession{}, cli.Missing("pim-ssh inbox", "no break-glass or console session %s is waiting for review", id)
 	case found[0].ID() != found[len(found)-1].ID():
-		return Entry{}, broker.Refusef(broker.Conflict, "pim-ssh inbox", "%s could be %s or %s", id, found[0].ID(),
+		return BreakglassSession{}, broker.Refusef(broker.Conflict, "pim-ssh inbox", "%s could be %s or %s", id, found[0].ID(),
 			found[len(found)-1].ID())
 	}
 	return found[0], nil
 }
 
-// ShowEntry prints the details of a break-glass or console session.
-func ShowEntry(ctx context.Context, c *cli.Connection, id string) error {
-	e, err := findEntry(ctx, c, id)
+// ShowBreakglass prints the details of a break-glass or console session.
+func ShowBreakglass(ctx context.Context, c *cli.Connection, id string) error {
+	e, err := findBreakglass(ctx, c, id)
 	if err != nil {
 		return err
 	}
@@ -114,16 +114,16 @@ func ShowEntry(ctx context.Context, c *cli.Connection, id string) error {
 	return nil
 }
 
-// entryReviewedJSON is what `review -o json` prints for a break-glass or console session.
-type entryReviewedJSON struct {
+// breakglassReviewedJSON is what `review -o json` prints for a break-glass or console session.
+type breakglassReviewedJSON struct {
 	Entry string `json:"entry"`
 	Index uint64 `json:"index"`
 }
 
-// ReviewEntry shows a break-glass or console session, and signs the user's review of it. The review identifies the
+// ReviewBreakglass shows a break-glass or console session, and signs the user's review of it. The review identifies the
 // session by the hash of the host's report.
-func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason string) error {
-	e, err := findEntry(ctx, c, id)
+func ReviewBreakglass(ctx context.Context, c *cli.Connection, id, reason string) error {
+	e, err := findBreakglass(ctx, c, id)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason string) erro
 }
 
 // Review signs and submits the review of a session that has already been shown to the user.
-func (e Entry) Review(ctx context.Context, c *cli.Connection, reason string) (err error) {
+func (e BreakglassSession) Review(ctx context.Context, c *cli.Connection, reason string) (err error) {
 	var answer api.Answer
 	for _, review := range e.reviews() {
 		if review.Head, err = c.Head(statement.KindReview, client.FilingLife); err != nil {
@@ -148,7 +148,7 @@ func (e Entry) Review(ctx context.Context, c *cli.Connection, reason string) (er
 	}
 
 	if c.JSON() {
-		return c.Term.JSON(entryReviewedJSON{Entry: e.ID(), Index: answer.Index})
+		return c.Term.JSON(breakglassReviewedJSON{Entry: e.ID(), Index: answer.Index})
 	}
 	c.Term.Result("%s", e.ID())
 	c.Term.Info("reviewed")

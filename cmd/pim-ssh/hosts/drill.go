@@ -14,36 +14,36 @@ import (
 // a drill. Each host signs who logged in and for how long. Those signatures cannot be verified once a host is removed,
 // and the card then says so.
 type drill struct {
-	entries []Entry  // in audit log order
-	others  []uint64 // audit log indexes of the unreviewed sessions outside this drill
+	breakglass []BreakglassSession // in audit log order
+	others     []uint64            // audit log indexes of the unreviewed sessions outside this drill
 }
 
 // longestDrillLogin is an upper bound on how long pim-ssh breakglass drill stays logged in to a host.
 const longestDrillLogin statement.Seconds = 5 * 60
 
 // lasted returns the session's duration, up to now if it is still open.
-func (e Entry) lasted(now statement.Time) statement.Seconds {
+func (e BreakglassSession) lasted(now statement.Time) statement.Seconds {
 	if e.left.At != 0 {
 		now = e.left.At
 	}
 	return now.Sub(e.entered.At)
 }
 
-// foldDrills combines the sessions of each drill into one Entry. A session that does not look like part of its drill,
+// foldDrills combines the sessions of each drill into one BreakglassSession. A session that does not look like part of its drill,
 // for example because it lasted too long, stays separate.
-func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
+func foldDrills(all []BreakglassSession, now statement.Time) (folded []BreakglassSession) {
 	drills := map[string]*drill{}
 	for _, e := range all {
 		d := drills[e.view.Drill]
 		switch {
 		case e.view.Drill == "" || e.view.More > 0 || e.lasted(now) > longestDrillLogin ||
-			summary.EntryKind(e.entered) != summary.ByBreakglass,
-			d != nil && !slices.Equal(e.custodians(), d.entries[0].custodians()):
+			summary.BreakglassKind(e.entered) != summary.ByBreakglass,
+			d != nil && !slices.Equal(e.custodians(), d.breakglass[0].custodians()):
 			folded = append(folded, e)
 		case d != nil:
-			d.entries = append(d.entries, e)
+			d.breakglass = append(d.breakglass, e)
 		default:
-			d = &drill{entries: []Entry{e}}
+			d = &drill{breakglass: []BreakglassSession{e}}
 			drills[e.view.Drill] = d
 			e.drill = d
 			folded = append(folded, e)
@@ -52,7 +52,7 @@ func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
 
 	for _, d := range drills {
 		for _, e := range all {
-			if !slices.ContainsFunc(d.entries, func(own Entry) bool { return own.view.Index == e.view.Index }) {
+			if !slices.ContainsFunc(d.breakglass, func(own BreakglassSession) bool { return own.view.Index == e.view.Index }) {
 				d.others = append(d.others, e.view.Index)
 			}
 		}
@@ -61,7 +61,7 @@ func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
 }
 
 func (d *drill) ids() (ids []string) {
-	for _, e := range d.entries {
+	for _, e := range d.breakglass {
 		ids = append(ids, e.ID())
 	}
 	return ids
@@ -69,7 +69,7 @@ func (d *drill) ids() (ids []string) {
 
 // unverified returns the ids of the sessions whose machine has been removed, or has left its pool.
 func (d *drill) unverified() (ids []string) {
-	for _, e := range d.entries {
+	for _, e := range d.breakglass {
 		if e.unverified != nil {
 			ids = append(ids, e.ID())
 		}
@@ -78,24 +78,24 @@ func (d *drill) unverified() (ids []string) {
 }
 
 func (d *drill) hosts() (names []statement.HostName) {
-	for _, e := range d.entries {
+	for _, e := range d.breakglass {
 		names = append(names, e.entered.Host)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-func (e Entry) drillCard(env *cli.Env) term.Card {
+func (e BreakglassSession) drillCard(env *cli.Env) term.Card {
 	now := env.Clock()
-	entries := e.drill.entries
+	breakglass := e.drill.breakglass
 	longest := e
-	for _, one := range entries {
+	for _, one := range breakglass {
 		if one.lasted(now) >= longest.lasted(now) {
 			longest = one
 		}
 	}
 
-	logins := []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(entries), e.ID())}
+	logins := []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(breakglass), e.ID())}
 	if ids := e.drill.unverified(); len(ids) > 0 {
 		logins = append(logins, "except these, which no enrolled machine has signed"+cli.Unverified+": "+summary.Some(ids, ", "))
 	}
@@ -105,21 +105,21 @@ func (e Entry) drillCard(env *cli.Env) term.Card {
 		term.NewField("hosts", summary.Some(e.drill.hosts(), ", ")),
 		{Label: "logins", Lines: logins},
 		term.NewField("first", env.Time(e.view.At)),
-		term.NewField("last", env.Time(entries[len(entries)-1].view.At)),
+		term.NewField("last", env.Time(breakglass[len(breakglass)-1].view.At)),
 		term.NewField("longest", fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())),
 		term.NewField("excluded", "failed hosts and other sessions are reviewed separately: pim-ssh inbox"),
 	}}
 }
 
 // reviews returns the review statements for a session or a drill. The caller fills in Head and Reason. A drill needs
-// several statements only if it exceeds the size limits of an EntrySpan.
-func (e Entry) reviews() []statement.Review {
+// several statements only if it exceeds the size limits of an BreakglassSpan.
+func (e BreakglassSession) reviews() []statement.Review {
 	if e.drill == nil {
 		return []statement.Review{{Entry: e.view.Report.Hash()}}
 	}
 	var all []statement.Review
-	for rest := e.drill.entries; len(rest) > 0; {
-		span := &statement.EntrySpan{First: rest[0].view.Index, Last: rest[0].view.Index}
+	for rest := e.drill.breakglass; len(rest) > 0; {
+		span := &statement.BreakglassSpan{First: rest[0].view.Index, Last: rest[0].view.Index}
 		var reports []statement.Hash
 		for ; len(rest) > 0 && len(reports) < statement.MaxSpanned; rest = rest[1:] {
 			from, _ := slices.BinarySearch(e.drill.others, span.First)
@@ -131,16 +131,16 @@ func (e Entry) reviews() []statement.Review {
 			span.Except = e.drill.others[from:until]
 			reports = append(reports, rest[0].view.Report.Hash())
 		}
-		all = append(all, statement.Review{Entry: statement.SumOfEntries(reports), Span: span})
+		all = append(all, statement.Review{Entry: statement.SumOfBreakglass(reports), Span: span})
 	}
 	return all
 }
 
 // Sum returns a hash of the reports that a review would cover now. It changes when a drill gains another session.
-func (e Entry) Sum() statement.Hash {
+func (e BreakglassSession) Sum() statement.Hash {
 	var sums []statement.Hash
 	for _, review := range e.reviews() {
 		sums = append(sums, review.Entry)
 	}
-	return statement.SumOfEntries(sums)
+	return statement.SumOfBreakglass(sums)
 }

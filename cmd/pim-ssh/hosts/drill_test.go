@@ -17,9 +17,9 @@ func TestTheReviewsOfADrillNameExactlyItsEntries(t *testing.T) {
 		"more than a span takes":    {statement.MaxSpanned + 1, 2, func(uint64) statement.Time { return 3 }},
 		"every other one is longer": {1200, 2, func(index uint64) statement.Time { return statement.Time(index%2) * 301 }},
 	} {
-		var all []Entry
+		var all []BreakglassSession
 		for index := range uint64(c.entries) {
-			all = append(all, Entry{view: api.EntryView{Index: index, Drill: "d-1"}, entered: statement.Report{Service: "sshd", At: 1},
+			all = append(all, BreakglassSession{view: api.EntryView{Index: index, Drill: "d-1"}, entered: statement.Report{Service: "sshd", At: 1},
 				left: statement.Report{At: 1 + c.lasts(index)}})
 		}
 		reviews := foldDrills(all, 1000)[0].reviews()

@@ -157,9 +157,9 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	shown := cli.Keep(all, wanted.matches)
 	defer warnOfListedAddresses(c.Env, all, shown)
 
-	entered := EntriesOrWarn(ctx, c)
+	entered := BreakglassOrWarn(ctx, c)
 	for i, host := range shown {
-		shown[i].Entries = entriesAt(entered, host.Name)
+		shown[i].Entries = breakglassAt(entered, host.Name)
 	}
 
 	switch {
@@ -184,9 +184,9 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	}
 
 	if !wanted.isEmpty() { // an unfiltered list also warns about hosts that have been removed
-		entered = entriesOnHosts(entered, shown)
+		entered = breakglassOnHosts(entered, shown)
 	}
-	WarnOfEntries(c, entered)
+	WarnOfBreakglass(c, entered)
 	return nil
 }
 
@@ -311,8 +311,8 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	if err != nil {
 		return err
 	}
-	entered := EntriesOrWarn(ctx, c)
-	host.Entries = entriesAt(entered, name)
+	entered := BreakglassOrWarn(ctx, c)
+	host.Entries = breakglassAt(entered, name)
 	defer WarnOfSignedOnly(c, host)
 	defer WarnOfCeilings(c, host)
 

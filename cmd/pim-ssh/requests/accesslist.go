@@ -121,7 +121,7 @@ func listAccess(ctx context.Context, c *cli.Connection, f accessFilter) error {
 	for _, warning := range requestview.UnconfirmedWarnings(c, ends, nil) {
 		c.Term.Warn("%s", warning)
 	}
-	hosts.WarnOfEntries(c, hosts.EntriesOrWarn(ctx, c))
+	hosts.WarnOfBreakglass(c, hosts.BreakglassOrWarn(ctx, c))
 	if err == nil && open.skipped > 0 {
 		return cli.Invalid("pim-ssh audit verify", "the list is incomplete: %s failed verification", cli.Count(open.skipped, "grant"))
 	}

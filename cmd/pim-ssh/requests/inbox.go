@@ -345,14 +345,14 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 		items = append(items, reviewItem(ctx, c, review, held[review.Grant]))
 	}
 
-	entries, invalid, err := hosts.Entries(ctx, c)
+	breakglass, invalid, err := hosts.BreakglassSessions(ctx, c)
 	if invalid > 0 {
 		err = fmt.Errorf("%s failed verification", cli.Count(invalid, "break-glass or console session"))
 	}
-	for _, entry := range entries {
-		if entry.MayReview(doc, c.Person()) {
-			items = append(items, Item{Key: entry.Key(), json: entry.JSON(), Row: entry.InboxRow(now),
-				Next: reviewHint, isEarly: entry.IsOpen(doc, now)})
+	for _, session := range breakglass {
+		if session.MayReview(doc, c.Person()) {
+			items = append(items, Item{Key: session.Key(), json: session.JSON(), Row: session.InboxRow(now),
+				Next: reviewHint, isEarly: session.IsOpen(doc, now)})
 		}
 	}
 	return items, err

@@ -57,8 +57,8 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 			}
 			for _, id := range args {
 				review := reviewGrant
-				if summary.IsEntry(id) {
-					review = hosts.ReviewEntry
+				if summary.IsBreakglass(id) {
+					review = hosts.ReviewBreakglass
 				}
 				if err := review(cmd.Context(), c, id, why); err != nil {
 					return err

@@ -33,8 +33,8 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 	}
 	takeID(env, cmd, "pim-ssh inbox; for grants: pim-ssh access list", anyRequests,
 		func(ctx context.Context, c *cli.Connection, id string) error {
-			if summary.IsEntry(id) {
-				return hosts.ShowEntry(ctx, c, id)
+			if summary.IsBreakglass(id) {
+				return hosts.ShowBreakglass(ctx, c, id)
 			}
 			r, err := c.Find(ctx, id)
 			if broker.KindOf(err) == broker.Missing {

@@ -101,7 +101,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		}
 	}()
 
-	entered := hosts.EntriesOrWarn(ctx, c)
+	entered := hosts.BreakglassOrWarn(ctx, c)
 	if c.JSON() {
 		if err := printStatusJSON(ctx, c, reports, shown, entered); err != nil {
 			return err
@@ -109,7 +109,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		return printUnconfirmedJSON(ctx, c, reports, ends, shown)
 	}
 
-	defer hosts.WarnOfEntries(c, entered)
+	defer hosts.WarnOfBreakglass(c, entered)
 	if len(shown) == 0 {
 		if len(verified) == len(views) {
 			c.Term.Info("you have no open requests or grants; for past ones: pim-ssh status --history")
@@ -189,7 +189,7 @@ func untilCell(c *cli.Connection, r client.Request) term.Cell {
 }
 
 func printStatusJSON(ctx context.Context, c *cli.Connection, reports *reader.Reports, own []client.Request,
-	entered []hosts.Entry) error {
+	entered []hosts.BreakglassSession) error {
 	now := c.Clock()
 	for _, r := range own {
 		if err := c.Term.JSON(newRequestJSON(r, now)); err != nil {
@@ -249,8 +249,8 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 
 // showStatus shows one request or grant in full.
 func showStatus(ctx context.Context, c *cli.Connection, id string) error {
-	if summary.IsEntry(id) {
-		return hosts.ShowEntry(ctx, c, id)
+	if summary.IsBreakglass(id) {
+		return hosts.ShowBreakglass(ctx, c, id)
 	}
 	r, err := c.Find(ctx, id)
 	if err != nil {

@@ -35,7 +35,7 @@ func readAccess(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		c.Term.Warn("%s", err)
 	}
-	hosts.WarnOfEntries(c, hosts.EntriesOrWarn(ctx, c))
+	hosts.WarnOfBreakglass(c, hosts.BreakglassOrWarn(ctx, c))
 	list, err := newSummaryList(ctx, c, "access", query, open.Summaries)
 	p := accessPage{list, open.Skipped, ends, visibleGrants(c)}
 	return content{layout.Counted("Current access", p.Total), "access", p}, err

@@ -25,13 +25,13 @@ import (
 )
 
 const (
-	// recordTimeout is long enough to read years of the audit log, or a huge recording.
-	recordTimeout                   = 15 * time.Minute
-	grantsPerPage                   = 50
-	longLog                         = 5000 // a log with more events than this gets a preview first
-	reuseFor      statement.Seconds = 120  // how long the verified list of a long log is reused
-	maxReasons                      = 20
-	defaultPeriod                   = "30d"
+	// auditLogTimeout is long enough to read years of the audit log, or a huge recording.
+	auditLogTimeout                   = 15 * time.Minute
+	grantsPerPage                     = 50
+	longLog                           = 5000 // a log with more events than this gets a preview first
+	reuseFor        statement.Seconds = 120  // how long the verified list of a long log is reused
+	maxReasons                        = 20
+	defaultPeriod                     = "30d"
 )
 
 // auditViews are the views that read the audit log.
@@ -43,7 +43,7 @@ type auditViews struct {
 
 func (a *auditViews) views() []view {
 	all := []view{
-		{path: "record", tab: "Audit log", read: a.readRecord, reader: a.reader, scripts: []string{"complete.js"}},
+		{path: "record", tab: "Audit log", read: a.readAuditLog, reader: a.reader, scripts: []string{"complete.js"}},
 		{path: "record-grant", under: "record", read: readRecordedGrant, reader: a.reader, hasHeading: true},
 		{path: "search", under: "record", read: a.readSearch, reader: a.player, scripts: []string{"complete.js"}},
 		{path: "recordings", under: "record", read: a.readRecordings, reader: a.player, scripts: []string{"playback.js"}},
@@ -51,7 +51,7 @@ func (a *auditViews) views() []view {
 	for i := range all {
 		all[i].refusal = unlessAuditor
 		all[i].still = true
-		all[i].timeout = recordTimeout
+		all[i].timeout = auditLogTimeout
 		all[i].styles = []string{"record.css"}
 	}
 	return all
@@ -83,10 +83,10 @@ func completeLink(path string, query url.Values) string {
 	return path + "?" + query.Encode() + "&complete"
 }
 
-type recordPage struct {
+type auditLogPage struct {
 	grantList
 	Problem *layout.Problem
-	Rows    []recordRow
+	Rows    []auditLogRow
 	Pager   layout.Pager
 	CSV     string
 }
@@ -103,14 +103,14 @@ type grantList struct {
 	Update    string // the link to a fresh list, if this one was reused
 }
 
-// recordRow is a grant or break-glass session, formatted for display.
-type recordRow struct {
+// auditLogRow is a grant or break-glass session, formatted for display.
+type auditLogRow struct {
 	reader.Grant
 	Short, Who, Where, As, ApprovedBy string
 }
 
-func newRecordRow(a reader.Grant) recordRow {
-	row := recordRow{Grant: a, Short: a.ID, Who: text.Join(a.People(), ", "), Where: summary.Some(a.Where(), ", "),
+func newAuditLogRow(a reader.Grant) auditLogRow {
+	row := auditLogRow{Grant: a, Short: a.ID, Who: text.Join(a.People(), ", "), Where: summary.Some(a.Where(), ", "),
 		As: strings.Join(audit.AccountsOf(a.Access), ", "), ApprovedBy: text.Join(a.Approvers, ", ")}
 	if a.Kind == summary.ByGrant {
 		row.Short = cli.ShortID(a.ID)
@@ -119,7 +119,7 @@ func newRecordRow(a reader.Grant) recordRow {
 }
 
 // Status returns the grant's status, or "" for a break-glass or console session.
-func (r recordRow) Status() requestview.Status {
+func (r auditLogRow) Status() requestview.Status {
 	if r.Kind != summary.ByGrant {
 		return ""
 	}
@@ -127,10 +127,10 @@ func (r recordRow) Status() requestview.Status {
 }
 
 // ShownState returns the verification result to display for the row.
-func (r recordRow) ShownState() verdict.State { return audit.ShownState(r.Verdict) }
+func (r auditLogRow) ShownState() verdict.State { return audit.ShownState(r.Verdict) }
 
 // NeedsALook reports whether a host refused something, found changes left behind, or recorded less than it should.
-func (r recordRow) NeedsALook() bool {
+func (r auditLogRow) NeedsALook() bool {
 	return r.Refusals+r.Incomplete+r.SummedReports+len(r.Residue) > 0
 }
 
@@ -178,9 +178,9 @@ func (l grantList) canReplace(next grantList) bool {
 	return age >= 0 && age < reuseFor && l.Filter.query().Encode() == next.Filter.query().Encode()
 }
 
-func (a *auditViews) readRecord(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
+func (a *auditViews) readAuditLog(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	list, err := a.find(ctx, c, query)
-	p := recordPage{grantList: list}
+	p := auditLogPage{grantList: list}
 	if isMistyped(err) {
 		p.Problem = problemOf(err)
 		return content{"Audit log", "record", p}, nil
@@ -192,7 +192,7 @@ func (a *auditViews) readRecord(ctx context.Context, c *cli.Connection, query ur
 	found := list.grants
 	skip := min(layout.SkipOf(query), max(len(found)-1, 0))
 	for _, one := range found[skip:min(skip+grantsPerPage, len(found))] {
-		p.Rows = append(p.Rows, newRecordRow(one))
+		p.Rows = append(p.Rows, newAuditLogRow(one))
 	}
 	p.Pager = layout.NewPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
 	p.CSV = "record.csv?" + p.Filter.query().Encode()
@@ -201,7 +201,7 @@ func (a *auditViews) readRecord(ctx context.Context, c *cli.Connection, query ur
 
 // saveGrants sends what pim-ssh audit grants --format csv prints.
 func (a *auditViews) saveGrants(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), recordTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), auditLogTimeout)
 	defer cancel()
 	var file bytes.Buffer
 	warnings, err := a.reader.use(ctx, func(ctx context.Context, c *cli.Connection) error {

@@ -23,7 +23,7 @@ const (
 )
 
 type recordedGrantPage struct {
-	recordRow
+	auditLogRow
 	Shown      audit.PageVerdict
 	Facts      []term.Field
 	Unverified string // why the request and its approvals failed verification, or ""
@@ -61,7 +61,7 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 	}
 
 	found := answer.Grants[len(answer.Grants)-1]
-	p := recordedGrantPage{recordRow: newRecordRow(found), Shown: audit.NewPageVerdict(s, found.Verdict, maxReasons)}
+	p := recordedGrantPage{auditLogRow: newAuditLogRow(found), Shown: audit.NewPageVerdict(s, found.Verdict, maxReasons)}
 
 	var dossier broker.Dossier
 	skip := layout.SkipOf(query)

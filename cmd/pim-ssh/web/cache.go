@@ -121,7 +121,7 @@ func (k *cache[T]) drop() {
 }
 
 func (k *cache[T]) refresh(drops int) {
-	ctx, cancel := context.WithTimeout(k.ctx, recordTimeout)
+	ctx, cancel := context.WithTimeout(k.ctx, auditLogTimeout)
 	defer cancel()
 
 	start := time.Now()

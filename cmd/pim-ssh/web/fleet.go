@@ -69,10 +69,10 @@ func (f fleet) period() time.Duration {
 // readiness is the summary of the fleet for the overview and the tabs, which do not wait for a large fleet to be
 // verified.
 type readiness struct {
-	at       statement.Time
-	hosts    int
-	notReady []hostRow
-	entries  []hosts.Entry // break-glass and console sessions that nobody has reviewed
+	at         statement.Time
+	hosts      int
+	notReady   []hostRow
+	breakglass []hosts.BreakglassSession // break-glass and console sessions that nobody has reviewed
 }
 
 func (s *server) readReadiness(ctx context.Context, c *cli.Connection) (readiness, error) {
@@ -83,8 +83,8 @@ func (s *server) readReadiness(ctx context.Context, c *cli.Connection) (readines
 	if err != nil {
 		return readiness{}, err
 	}
-	entries, _, err := hosts.Entries(ctx, c)
-	return readiness{f.at, len(f.rows), cli.Keep(f.rows, func(h hostRow) bool { return !h.IsReady }), entries}, err
+	breakglass, _, err := hosts.BreakglassSessions(ctx, c)
+	return readiness{f.at, len(f.rows), cli.Keep(f.rows, func(h hostRow) bool { return !h.IsReady }), breakglass}, err
 }
 
 // toneOf returns the CSS class for a host's state. It is "good" only if the host enforces and has no findings.

@@ -20,7 +20,7 @@ func (s *server) readHosts(ctx context.Context, c *cli.Connection, query url.Val
 		return content{}, err
 	}
 	hosts.WarnOfTrouble(c, f.seen)
-	hosts.WarnOfEntries(c, hosts.EntriesOrWarn(ctx, c))
+	hosts.WarnOfBreakglass(c, hosts.BreakglassOrWarn(ctx, c))
 
 	var facets []layout.Facet[hostRow]
 	if c.Oversees() {

@@ -53,7 +53,7 @@ func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Valu
 	if c.Oversees() {
 		ready = slowPart(ctx, c, &p, "hosts", s.readiness)
 		p.Missing = slowPart(ctx, c, &p, "the set-up", s.doctor)
-		hosts.WarnOfEntries(c, ready.entries)
+		hosts.WarnOfBreakglass(c, ready.breakglass)
 	}
 
 	p.NotReady = fewOf(ready.notReady, "hosts?state=not+ready")
@@ -87,11 +87,11 @@ func (p *overviewPage) addConcerns(c *cli.Connection, now situation, ready readi
 	critical := cli.Keep(now.Alerts, func(a alertRow) bool { return a.Severity == policy.Critical })
 	p.Critical = fewOf(groupAlerts(critical), "alerts?severity=critical")
 	skipped := now.Grants.Skipped + now.Waiting.Skipped
-	p.IsUrgent = len(critical)+skipped+len(ready.entries) > 0
+	p.IsUrgent = len(critical)+skipped+len(ready.breakglass) > 0
 
 	concern(len(critical), "critical alert", "", p.Critical.Link)
 	concern(skipped, "request", " that failed verification", "#notes")
-	concern(len(ready.entries), "break-glass or console session", " not reviewed", "#notes")
+	concern(len(ready.breakglass), "break-glass or console session", " not reviewed", "#notes")
 	concern(len(cli.Keep(now.Grants.Summaries, func(s requestview.Summary) bool { return s.Status == requestview.Unverified })),
 		"unverified grant", "", "access")
 	concern(len(now.Unconfirmed), "unconfirmed revocation", "", "access")

@@ -42,17 +42,17 @@ type reviewed struct {
 	sign  func(why string) error
 }
 
-// findReviewed looks up an item to review by its full grant ID, or by its hosts.Entry.Key.
+// findReviewed looks up an item to review by its full grant ID, or by its hosts.BreakglassSession.Key.
 func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, error) {
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		card, err := requests.ReviewCard(ctx, c, stem)
 		return reviewed{card, "", func(why string) error { return requests.SignReview(ctx, c, stem, why) }}, err
 	}
-	entries, _, err := hosts.Entries(ctx, c)
+	breakglass, _, err := hosts.BreakglassSessions(ctx, c)
 	if err != nil {
 		return reviewed{}, err
 	}
-	for _, e := range entries {
+	for _, e := range breakglass {
 		if e.Key() == id {
 			return reviewed{e.Card(c.Env), e.Sum().String(), func(why string) error { return e.Review(ctx, c, why) }}, nil
 		}

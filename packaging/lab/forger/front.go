@@ -41,11 +41,11 @@ type Front struct {
 	LogKey     ssh.Signer
 	Deployment statement.Hash
 
-	mu     sync.Mutex // guards the fields below
-	size   uint64
-	record audit.Source
-	pieces map[statement.RecordingID][]recording.Piece
-	listed []api.Recording
+	mu       sync.Mutex // guards the fields below
+	size     uint64
+	auditLog audit.Source
+	pieces   map[statement.RecordingID][]recording.Piece
+	listed   []api.Recording
 }
 
 // Serve runs the front on a listener until the test ends. Call Show first.
@@ -103,7 +103,7 @@ func (f *Front) Show(t testing.TB, v View) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.size = head.Size
-	f.record = tiles.FromFS(dir)
+	f.auditLog = tiles.FromFS(dir)
 	f.pieces = v.Pieces
 	f.listed = v.Listed
 }
@@ -111,7 +111,7 @@ func (f *Front) Show(t testing.TB, v View) {
 func (f *Front) file(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	data, err := f.record(strings.TrimPrefix(r.URL.Path, "/v1/"))
+	data, err := f.auditLog(strings.TrimPrefix(r.URL.Path, "/v1/"))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusNotFound)
 		return

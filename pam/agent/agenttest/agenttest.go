@@ -35,7 +35,7 @@ type Agent struct {
 
 // New returns an agent that has recovered and does not run yet. It dials no broker. Its rules make sudo log only if
 // the machine's directory has a file sudoers.
-func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (Reporter, error)) *Agent {
+func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.AgentDir) (Reporter, error)) *Agent {
 	m.T.Helper()
 	must := func(err error) {
 		m.T.Helper()
@@ -44,11 +44,11 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (
 		}
 	}
 
-	files := m.Spool()
+	files := m.AgentDir()
 	runDir := filepath.Join(m.Dir, "run")
 	clocks := m.Clock.Clock()
 	log := m.Log.Logger()
-	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
+	l, err := ledger.Open(ledger.Config{AgentDir: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
 		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader,
 		Log: log})
 	must(err)
@@ -60,8 +60,8 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (
 	must(err)
 
 	a, err := agent.New(m.T.Context(), agent.Config{
-		Ledger: l, Spool: files, Observer: reporter, Units: m.Units, Names: m.NameService(), Clock: clocks, Log: log,
-		Connection: follow.New(follow.Config{Ledger: l, Spool: files, Reports: reporter, Clock: clocks, Log: log}),
+		Ledger: l, AgentDir: files, Observer: reporter, Units: m.Units, Names: m.NameService(), Clock: clocks, Log: log,
+		Connection: follow.New(follow.Config{Ledger: l, AgentDir: files, Reports: reporter, Clock: clocks, Log: log}),
 		Tools: sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers",
 			Sudoers: filepath.Join(m.Dir, "sudoers"), Log: files.Path("sudo.json")},
 		RunDir: runDir, BootID: m.BootID, OwnProcs: ownProcs, Helper: hosttest.HelperUID,

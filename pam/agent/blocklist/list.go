@@ -22,7 +22,7 @@ import (
 type Config struct {
 	StateDir    string // /var/lib/pim-ssh
 	RunDir      string // /run/pim-ssh
-	CountFile   string // in the spool: how many keys are blocked, so that a lost list is noticed after a reboot
+	CountFile   string // in the state directory: how many keys are blocked, so that a lost list is noticed after a reboot
 	Hierarchies []system.Hierarchy
 	IsEnforcing func() bool
 	Clock       clock.Clock

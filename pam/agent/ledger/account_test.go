@@ -62,7 +62,7 @@ func TestAClaimedAccountGetsNothingUntilItIsChecked(t *testing.T) {
 	if err := l.EndLapsed(toMake); err != nil || len(l.Claims()) != 1 {
 		t.Errorf("the claims are %+v (%v)", l.Claims(), err)
 	}
-	l.spool.DropDossier(claimed)
+	l.agentDir.DropDossier(claimed)
 	if err := l.Reload(); err != nil || len(l.Claims()) != 0 {
 		t.Errorf("a grant without a proof still has a claim (%v)", err)
 	}

@@ -58,13 +58,13 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 // the agent does not restart the delay.
 func (l *Ledger) firstSeen(p statement.Proof, early *policy.Announced) *announced {
 	var noted announced
-	data, err := l.spool.Read(storage.AnnouncedFile)
+	data, err := l.agentDir.Read(storage.AnnouncedFile)
 	if err != nil || statement.DecodeStrict(data, &noted) != nil || noted.Proof.Hash() != p.Hash() {
 		noted = announced{Proof: p, Seen: l.clock.Now(), Boot: l.config.BootID, Since: wholeSeconds(l.clock.Boot())}
 		if len(early.Stewards) > 0 {
 			noted.Offline = l.timeOffline(early.Delay)
 		}
-		l.logIfInvalid(l.spool.PutJSON(noted, storage.AnnouncedFile))
+		l.logIfInvalid(l.agentDir.PutJSON(noted, storage.AnnouncedFile))
 	}
 
 	if noted.Boot != l.config.BootID {

@@ -44,7 +44,7 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 	s := l.Snapshot()
 	seen := r.verifiedCheckpoint(s.Chain)
 	if text == "" && seen == nil && s.Epoch.IsZero() {
-		l.clearWarning(finding.RecordNotBelieved)
+		l.clearWarning(finding.AuditLogNotBelieved)
 		return nil
 	}
 
@@ -65,7 +65,7 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 		return err
 	}
 
-	l.clearWarning(finding.RecordNotBelieved)
+	l.clearWarning(finding.AuditLogNotBelieved)
 	if seen == nil {
 		return l.saveCheckpoint(shown)
 	}
@@ -110,11 +110,11 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 	return l.saveCheckpoint(shown)
 }
 
-// ProveNewRecord verifies the new part of the audit log over a connection that is about to carry a stream. Once the
+// ProveNewAuditLog verifies the new part of the audit log over a connection that is about to carry a stream. Once the
 // stream is open, each request needs its own connection and handshake, which is costly when ten thousand hosts
 // reconnect at once. Errors are not logged, because the cause may be a restore, which only the stream reveals, and the
 // first heartbeat is checked anyway.
-func (r *Receiver) ProveNewRecord(source audit.Source) {
+func (r *Receiver) ProveNewAuditLog(source audit.Source) {
 	l := r.ledger
 	chain := r.ledger.Chain()
 	seen := r.verifiedCheckpoint(chain)
@@ -159,7 +159,7 @@ func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 		return
 	}
 	log.Error("A BROKER'S AUDIT LOG CONTRADICTS AN EARLIER CHECKPOINT; treating this broker as unreachable")
-	l.logIfInvalid(l.spool.Put(shown.Text, storage.AsideDir, storage.CheckpointFile+"-"+string(shown.Broker)))
+	l.logIfInvalid(l.agentDir.Put(shown.Text, storage.AsideDir, storage.CheckpointFile+"-"+string(shown.Broker)))
 }
 
 // verifiedCheckpoint returns the newest checkpoint, or nil if the policy no longer lists the key that signed it: what
@@ -189,7 +189,7 @@ func (l *Ledger) setCheckpoint(verified *audit.Signed) {
 
 // saveCheckpoint makes a checkpoint the newest, on disk first.
 func (l *Ledger) saveCheckpoint(verified audit.Signed) error {
-	if err := l.spool.Put(verified.Text, storage.CheckpointFile); err != nil {
+	if err := l.agentDir.Put(verified.Text, storage.CheckpointFile); err != nil {
 		return fmt.Errorf("cannot save the checkpoint: %w", err)
 	}
 	l.setCheckpoint(&verified)
@@ -199,7 +199,7 @@ func (l *Ledger) saveCheckpoint(verified audit.Signed) error {
 // loadCheckpoint reads the saved checkpoint. It sets aside one that fails verification; the next one that a broker
 // shows is then accepted.
 func (l *Ledger) loadCheckpoint(chain policy.Chain) *audit.Signed {
-	text, err := l.spool.Read(storage.CheckpointFile)
+	text, err := l.agentDir.Read(storage.CheckpointFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -208,15 +208,15 @@ func (l *Ledger) loadCheckpoint(chain policy.Chain) *audit.Signed {
 		seen, err = audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
 	}
 	if err != nil {
-		l.spool.SetAside(err, storage.CheckpointFile)
+		l.agentDir.SetAside(err, storage.CheckpointFile)
 		return nil
 	}
 	return &seen
 }
 
-// SeenRecord returns the newest head of the audit log that this host has verified, or zero if there is none, and the
+// SeenAuditLog returns the newest head of the audit log that this host has verified, or zero if there is none, and the
 // brokers' epoch.
-func (l *Ledger) SeenRecord() (head statement.LogHead, epoch uint64) {
+func (l *Ledger) SeenAuditLog() (head statement.LogHead, epoch uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if l.checkpoint != nil {

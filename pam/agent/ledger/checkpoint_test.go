@@ -41,62 +41,62 @@ func TestBrokersRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 	other := brokertest.New(t, nil)
 	for sentence, c := range map[string]struct {
 		text  func() string
-		from  hosttest.Record
+		from  hosttest.AuditLog
 		fresh bool
 		kept  uint64
 		loud  error // nil: the journal is told, nobody else
 	}{
 		"the same again": {func() string {
-			return hosttest.NewRecord(t, 300, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
-		}, hosttest.Record{}, true, 300, nil},
+			return hosttest.NewAuditLog(t, 300, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
+		}, hosttest.AuditLog{}, true, 300, nil},
 		"a longer one, proved": {func() string {
-			return hosttest.NewRecord(t, 700, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
-		}, hosttest.NewRecord(t, 700, hosttest.Unchanged), true, 700, nil},
+			return hosttest.NewAuditLog(t, 700, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
+		}, hosttest.NewAuditLog(t, 700, hosttest.Unchanged), true, 700, nil},
 		"a longer one of another broker": {func() string {
-			return hosttest.NewRecord(t, 301, hosttest.Unchanged).Signed(t, deployment, second)
+			return hosttest.NewAuditLog(t, 301, hosttest.Unchanged).Signed(t, deployment, second)
 		},
-			hosttest.NewRecord(t, 301, hosttest.Unchanged), true, 301, nil},
+			hosttest.NewAuditLog(t, 301, hosttest.Unchanged), true, 301, nil},
 		"a longer one with fewer tiles": {func() string {
-			return hosttest.NewRecord(t, 700, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
-		}, hosttest.NewRecord(t, 40, hosttest.Unchanged), false, 300, nil},
+			return hosttest.NewAuditLog(t, 700, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
+		}, hosttest.NewAuditLog(t, 40, hosttest.Unchanged), false, 300, nil},
 		"a shorter one of the same broker": {func() string {
-			return hosttest.NewRecord(t, 299, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
-		}, hosttest.NewRecord(t, 299, hosttest.Unchanged), false, 300, audit.ErrShrunk},
+			return hosttest.NewAuditLog(t, 299, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey)
+		}, hosttest.NewAuditLog(t, 299, hosttest.Unchanged), false, 300, audit.ErrShrunk},
 		"a shorter one of another broker": {func() string {
-			return hosttest.NewRecord(t, 299, hosttest.Unchanged).Signed(t, deployment, second)
+			return hosttest.NewAuditLog(t, 299, hosttest.Unchanged).Signed(t, deployment, second)
 		},
-			hosttest.NewRecord(t, 299, hosttest.Unchanged), false, 300, nil},
+			hosttest.NewAuditLog(t, 299, hosttest.Unchanged), false, 300, nil},
 		"another one of the same length": {func() string {
-			return hosttest.NewRecord(t, 300, 299).Signed(t, deployment, deployment.LogKey)
+			return hosttest.NewAuditLog(t, 300, 299).Signed(t, deployment, deployment.LogKey)
 		},
-			hosttest.NewRecord(t, 300, 299), false, 300, audit.ErrForked},
+			hosttest.NewAuditLog(t, 300, 299), false, 300, audit.ErrForked},
 		"the same length of another broker": {func() string {
-			return hosttest.NewRecord(t, 300, 7).Signed(t, deployment, second)
+			return hosttest.NewAuditLog(t, 300, 7).Signed(t, deployment, second)
 		},
-			hosttest.NewRecord(t, 300, 7), false, 300, audit.ErrForked},
+			hosttest.NewAuditLog(t, 300, 7), false, 300, audit.ErrForked},
 		"a longer one with another past": {func() string {
-			return hosttest.NewRecord(t, 700, 12).Signed(t, deployment, deployment.LogKey)
+			return hosttest.NewAuditLog(t, 700, 12).Signed(t, deployment, deployment.LogKey)
 		},
-			hosttest.NewRecord(t, 700, 12), false, 300, audit.ErrForked},
+			hosttest.NewAuditLog(t, 700, 12), false, 300, audit.ErrForked},
 		"a longer one with honest tiles": {func() string {
-			return hosttest.NewRecord(t, 700, 12).Signed(t, deployment, deployment.LogKey)
+			return hosttest.NewAuditLog(t, 700, 12).Signed(t, deployment, deployment.LogKey)
 		},
-			hosttest.NewRecord(t, 700, hosttest.Unchanged), false, 300, audit.ErrForged},
-		"none any more": {func() string { return "" }, hosttest.Record{}, false, 300, nil},
+			hosttest.NewAuditLog(t, 700, hosttest.Unchanged), false, 300, audit.ErrForged},
+		"none any more": {func() string { return "" }, hosttest.AuditLog{}, false, 300, nil},
 		"one that nobody signed": {func() string {
-			return hosttest.NewRecord(t, 700, hosttest.Unchanged).Signed(t, deployment, brokertest.Key(t))
-		}, hosttest.NewRecord(t, 700, hosttest.Unchanged), false, 300, nil},
+			return hosttest.NewAuditLog(t, 700, hosttest.Unchanged).Signed(t, deployment, brokertest.Key(t))
+		}, hosttest.NewAuditLog(t, 700, hosttest.Unchanged), false, 300, nil},
 		"one of another deployment": {func() string {
-			return hosttest.NewRecord(t, 700, hosttest.Unchanged).Signed(t, other, deployment.LogKey)
-		}, hosttest.NewRecord(t, 700, hosttest.Unchanged), false, 300, nil},
+			return hosttest.NewAuditLog(t, 700, hosttest.Unchanged).Signed(t, other, deployment.LogKey)
+		}, hosttest.NewAuditLog(t, 700, hosttest.Unchanged), false, 300, nil},
 		"one signed with the broker's identity": {func() string {
-			return hosttest.NewRecord(t, 700, hosttest.Unchanged).Signed(t, deployment, brokerIdentity(t, deployment))
-		}, hosttest.NewRecord(t, 700, hosttest.Unchanged), false, 300, nil},
+			return hosttest.NewAuditLog(t, 700, hosttest.Unchanged).Signed(t, deployment, brokerIdentity(t, deployment))
+		}, hosttest.NewAuditLog(t, 700, hosttest.Unchanged), false, 300, nil},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := hosttest.NewMachine(t, deployment)
 			a := openLedger(m)
-			first := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+			first := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 			if err := a.takeCheckpoint(first.Signed(t, deployment, deployment.LogKey), first.Source()); err != nil {
 				t.Fatal(err)
 			}
@@ -118,7 +118,7 @@ func TestBrokersRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 				!strings.Contains(report.Why, "broker b") {
 				t.Errorf("reported %+v", report)
 			}
-			if _, err := os.Stat(filepath.Join(a.spool.Path(storage.AsideDir), "checkpoint-b1")); err != nil &&
+			if _, err := os.Stat(filepath.Join(a.agentDir.Path(storage.AsideDir), "checkpoint-b1")); err != nil &&
 				!strings.Contains(sentence, "another broker") {
 				t.Errorf("evidence: %v", err)
 			}
@@ -141,30 +141,30 @@ func TestProveAheadReportsNothing(t *testing.T) {
 	t.Parallel()
 	deployment, second := newDeploymentWithTwoBrokers(t)
 	for sentence, c := range map[string]struct {
-		shown  hosttest.Record
+		shown  hosttest.AuditLog
 		signer ssh.Signer
 		kept   uint64
 	}{
-		"the same again":                 {hosttest.NewRecord(t, 300, hosttest.Unchanged), deployment.LogKey, 300},
-		"a longer one":                   {hosttest.NewRecord(t, 700, hosttest.Unchanged), deployment.LogKey, 700},
-		"a longer one of another broker": {hosttest.NewRecord(t, 700, hosttest.Unchanged), second, 700},
-		"a shorter one":                  {hosttest.NewRecord(t, 299, hosttest.Unchanged), deployment.LogKey, 300},
-		"another one of the same length": {hosttest.NewRecord(t, 300, 299), deployment.LogKey, 300},
-		"a longer one with another past": {hosttest.NewRecord(t, 700, 12), deployment.LogKey, 300},
-		"one that nobody signed":         {hosttest.NewRecord(t, 700, hosttest.Unchanged), brokertest.Key(t), 300},
-		"none":                           {hosttest.Record{Files: fstest.MapFS{}}, nil, 300},
-		"a longer one with a missing tile": {hosttest.Record{Files: fstest.MapFS{},
-			Head: hosttest.NewRecord(t, 700, hosttest.Unchanged).Head}, deployment.LogKey,
+		"the same again":                 {hosttest.NewAuditLog(t, 300, hosttest.Unchanged), deployment.LogKey, 300},
+		"a longer one":                   {hosttest.NewAuditLog(t, 700, hosttest.Unchanged), deployment.LogKey, 700},
+		"a longer one of another broker": {hosttest.NewAuditLog(t, 700, hosttest.Unchanged), second, 700},
+		"a shorter one":                  {hosttest.NewAuditLog(t, 299, hosttest.Unchanged), deployment.LogKey, 300},
+		"another one of the same length": {hosttest.NewAuditLog(t, 300, 299), deployment.LogKey, 300},
+		"a longer one with another past": {hosttest.NewAuditLog(t, 700, 12), deployment.LogKey, 300},
+		"one that nobody signed":         {hosttest.NewAuditLog(t, 700, hosttest.Unchanged), brokertest.Key(t), 300},
+		"none":                           {hosttest.AuditLog{Files: fstest.MapFS{}}, nil, 300},
+		"a longer one with a missing tile": {hosttest.AuditLog{Files: fstest.MapFS{},
+			Head: hosttest.NewAuditLog(t, 700, hosttest.Unchanged).Head}, deployment.LogKey,
 			300},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := hosttest.NewMachine(t, deployment)
 			a := openLedger(m)
-			a.ProveNewRecord(func(string) ([]byte, error) {
+			a.ProveNewAuditLog(func(string) ([]byte, error) {
 				t.Error("a host that has seen no record asks for one")
 				return nil, os.ErrNotExist
 			})
-			first := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+			first := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 			if err := a.takeCheckpoint(first.Signed(t, deployment, deployment.LogKey), first.Source()); err != nil {
 				t.Fatal(err)
 			}
@@ -173,7 +173,7 @@ func TestProveAheadReportsNothing(t *testing.T) {
 					c.signer))}
 			}
 			before := m.Log.String()
-			a.ProveNewRecord(c.shown.Source())
+			a.ProveNewAuditLog(c.shown.Source())
 			if a.logHead().Size != c.kept || m.Log.String() != before || len(a.reported()) != 0 {
 				t.Errorf("kept %d, want %d; %d reports\n%s", a.logHead().Size, c.kept, len(a.reported()), m.Log)
 			}
@@ -182,7 +182,7 @@ func TestProveAheadReportsNothing(t *testing.T) {
 			}
 			nothing := func(string) ([]byte, error) { return nil, os.ErrNotExist }
 			for _, size := range []int{700, 701} { // the beat that follows, and one on what came meanwhile
-				if err := a.takeCheckpoint(hosttest.NewRecord(t, size, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey),
+				if err := a.takeCheckpoint(hosttest.NewAuditLog(t, size, hosttest.Unchanged).Signed(t, deployment, deployment.LogKey),
 					nothing); err != nil {
 					t.Errorf("a beat with %d events: %v", size, err)
 				}
@@ -196,7 +196,7 @@ func TestCheckpointSurvivesARestart(t *testing.T) {
 	d, _ := newDeploymentWithTwoBrokers(t)
 	m := hosttest.NewMachine(t, d)
 	a := openLedger(m)
-	r := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+	r := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 	if err := a.takeCheckpoint(r.Signed(t, d, d.LogKey), r.Source()); err != nil {
 		t.Fatal(err)
 	}
@@ -205,15 +205,15 @@ func TestCheckpointSurvivesARestart(t *testing.T) {
 	if a.logHead() != r.Head {
 		t.Errorf("after a restart: %+v", a.logHead())
 	}
-	if err := a.takeCheckpoint(hosttest.NewRecord(t, 300, 5).Signed(t, d, d.LogKey), nil); !errors.Is(err, audit.ErrForked) {
+	if err := a.takeCheckpoint(hosttest.NewAuditLog(t, 300, 5).Signed(t, d, d.LogKey), nil); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("a fork after a restart: %v", err)
 	}
 	_ = a.Close()
-	whole, err := os.ReadFile(m.Spool().Path(storage.CheckpointFile))
+	whole, err := os.ReadFile(m.AgentDir().Path(storage.CheckpointFile))
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.WriteSpoolFile(whole[:100], storage.CheckpointFile)
+	m.WriteAgentFile(whole[:100], storage.CheckpointFile)
 	a = openLedger(m)
 	if a.logHead().Size != 0 || !strings.Contains(m.Log.String(), "moved an invalid state file") {
 		t.Errorf("torn: %+v\n%s", a.logHead(), m.Log)
@@ -226,14 +226,14 @@ func TestALongerRecordIsProvedOnceAMinute(t *testing.T) {
 	m := hosttest.NewMachine(t, deployment)
 	a := openLedger(m)
 	asked := 0
-	show := func(r hosttest.Record) error {
+	show := func(r hosttest.AuditLog) error {
 		return a.takeCheckpoint(r.Signed(t, deployment, deployment.LogKey), func(path string) ([]byte, error) {
 			asked++
 			return r.Source()(path)
 		})
 	}
 	for i, size := range []int{10, 20, 30, 40} {
-		if err := show(hosttest.NewRecord(t, size, hosttest.Unchanged)); err != nil || (i >= 2 && asked > 4) {
+		if err := show(hosttest.NewAuditLog(t, size, hosttest.Unchanged)); err != nil || (i >= 2 && asked > 4) {
 			t.Fatalf("%d: %v after %d questions", size, err, asked)
 		}
 	}
@@ -241,10 +241,10 @@ func TestALongerRecordIsProvedOnceAMinute(t *testing.T) {
 		t.Errorf("kept %d", a.logHead().Size)
 	}
 	m.Clock.Pass(time.Minute)
-	if err := show(hosttest.NewRecord(t, 50, 15)); !errors.Is(err, audit.ErrForked) {
+	if err := show(hosttest.NewAuditLog(t, 50, 15)); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("a fork a minute later: %v", err)
 	}
-	if err := show(hosttest.NewRecord(t, 50, hosttest.Unchanged)); err != nil || a.logHead().Size != 50 {
+	if err := show(hosttest.NewAuditLog(t, 50, hosttest.Unchanged)); err != nil || a.logHead().Size != 50 {
 		t.Errorf("the honest one: %v, kept %d", err, a.logHead().Size)
 	}
 }
@@ -254,8 +254,8 @@ func TestRemovedBrokersCheckpointIsForgotten(t *testing.T) {
 	d, second := newDeploymentWithTwoBrokers(t)
 	m := hosttest.NewMachine(t, d)
 	a := openLedger(m)
-	forked := hosttest.NewRecord(t, 300, 5)
-	honest := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+	forked := hosttest.NewAuditLog(t, 300, 5)
+	honest := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 	if err := a.takeCheckpoint(forked.Signed(t, d, second), forked.Source()); err != nil {
 		t.Fatal(err)
 	}
@@ -279,18 +279,18 @@ func TestRemovedBrokersCheckpointIsForgotten(t *testing.T) {
 // A hostile broker sends frames as fast as the host takes them, each with another false claim.
 func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 	deployment := brokertest.New(t, nil)
-	first := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+	first := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 	for sentence, c := range map[string]struct {
 		frame func(i int, now statement.Time) watch.Frame
 		said  string
 		again time.Duration
 	}{
 		"records that contradict what was seen": {func(i int, now statement.Time) watch.Frame {
-			return watch.Frame{Beat: now, Checkpoint: hosttest.NewRecord(t, 299-i, hosttest.Unchanged).Signed(t, deployment,
+			return watch.Frame{Beat: now, Checkpoint: hosttest.NewAuditLog(t, 299-i, hosttest.Unchanged).Signed(t, deployment,
 				deployment.LogKey)}
 		}, "A BROKER'S AUDIT LOG CONTRADICTS", clock.LogPause},
 		"longer records without their tiles": {func(i int, now statement.Time) watch.Frame {
-			return watch.Frame{Beat: now, Checkpoint: hosttest.NewRecord(t, 700+i, hosttest.Unchanged).Signed(t, deployment,
+			return watch.Frame{Beat: now, Checkpoint: hosttest.NewAuditLog(t, 700+i, hosttest.Unchanged).Signed(t, deployment,
 				deployment.LogKey)}
 		}, "cannot verify the broker's audit log", clock.LogPause},
 		"clocks far from ours": {func(i int, now statement.Time) watch.Frame {
@@ -308,10 +308,10 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 			if err := a.takeCheckpoint(first.Signed(t, deployment, deployment.LogKey), first.Source()); err != nil {
 				t.Fatal(err)
 			}
-			evidence := a.spool.Path(storage.AsideDir, storage.CheckpointFile+"-b1")
+			evidence := a.agentDir.Path(storage.AsideDir, storage.CheckpointFile+"-b1")
 			written := 0
 			start := a.clock.Boot()
-			stream := a.NewStream(false, hosttest.NewRecord(t, 40, hosttest.Unchanged).Source())
+			stream := a.NewStream(false, hosttest.NewAuditLog(t, 40, hosttest.Unchanged).Source())
 			show := func(i int) {
 				if err := stream.Take(c.frame(i, a.clock.Now())); err != nil {
 					t.Fatal(err)

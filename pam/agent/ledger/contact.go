@@ -27,9 +27,9 @@ func contactAt(wall statement.Time, clock clock.Clock) Contact {
 // agent either, as long as the machine does not reboot.
 const contactFile = "last-contact.json"
 
-func (l *Ledger) loadContact(inSpool statement.Time) (Contact, error) {
-	boot, err := l.loadBoottime(contactFile, inSpool, contactAt(inSpool, l.clock).Boot)
-	return Contact{Wall: inSpool, Boot: boot}, err
+func (l *Ledger) loadContact(inAgentDir statement.Time) (Contact, error) {
+	boot, err := l.loadBoottime(contactFile, inAgentDir, contactAt(inAgentDir, l.clock).Boot)
+	return Contact{Wall: inAgentDir, Boot: boot}, err
 }
 
 // takeBeat handles a heartbeat, which completes the list of grants. It updates the last contact, unless this host may
@@ -99,10 +99,10 @@ func (r *Receiver) saveContact(contact Contact) {
 	}
 	r.contactSavedAt = now
 	l.saveBoottime(contactFile, contact.Wall, contact.Boot)
-	l.logIfInvalid(l.spool.PutTime(storage.ContactFile, contact.Wall))
+	l.logIfInvalid(l.agentDir.PutTime(storage.ContactFile, contact.Wall))
 	if r.savedIndex != r.reachedIndex {
 		r.savedIndex = r.reachedIndex
-		l.logIfInvalid(l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex))
+		l.logIfInvalid(l.agentDir.PutNumber(storage.LogIndexFile, r.reachedIndex))
 	}
 }
 

@@ -129,7 +129,7 @@ func TestAReloadedStopEndsTheWaitingRevision(t *testing.T) {
 	waiting := signNewAuditor(m, "mallory")
 	a.handleFrames(t, nil, watch.Frame{Policy: waiting})
 	m.Deployment.AdoptPolicy(m.Deployment.SignPolicy(m.Deployment.Chain.Stop(waiting.Hash()), "dave"))
-	if err := errors.Join(a.spool.PutPolicy(m.Deployment.Chain), a.Reload()); err != nil {
+	if err := errors.Join(a.agentDir.PutPolicy(m.Deployment.Chain), a.Reload()); err != nil {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(2 * time.Hour)

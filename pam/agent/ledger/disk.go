@@ -2,7 +2,7 @@ package ledger
 
 import "pim-ssh/pam/storage"
 
-// The host keeps working if its disk is full, read-only or hung, because the spool keeps every change in memory and in
+// The host keeps working if its disk is full, read-only or hung, because the state directory keeps every change in memory and in
 // /run. A reboot loses those changes, which may include a revocation or a policy revision. So if the disk still fails
 // after a reboot, no session starts until a broker has sent its policy and its list of active grants.
 //
@@ -15,10 +15,10 @@ const errNeedsList = StaleError("this host may have lost revocations in a disk f
 // checkUpToDate decides whether this host must wait for a broker's list. The answer is saved, because stopping this agent
 // cleanly would not make the disk any newer.
 func (l *Ledger) checkUpToDate() {
-	l.needsList = l.spool.MayBeOutOfDate() || l.spool.Has(storage.NeedsListFile)
+	l.needsList = l.agentDir.MayBeOutOfDate() || l.agentDir.Has(storage.NeedsListFile)
 	if l.needsList {
 		l.log.Warn("the state directory may lack recent revocations; new sessions wait until this host reaches a broker")
-		l.logIfInvalid(l.spool.Put(nil, storage.NeedsListFile))
+		l.logIfInvalid(l.agentDir.Put(nil, storage.NeedsListFile))
 	}
 }
 
@@ -30,7 +30,7 @@ func (l *Ledger) noteListed() {
 	l.needsList = false
 	l.mu.Unlock()
 	if was {
-		l.spool.Discard(storage.NeedsListFile)
+		l.agentDir.Discard(storage.NeedsListFile)
 		l.changed.Set()
 	}
 }

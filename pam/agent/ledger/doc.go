@@ -7,7 +7,7 @@
 // to the state directory and /run/pim-ssh, and that nobody can set the boottime clock.
 //
 // Some types keep their released names. A Dossier is a grant proof, a statement is a signed message, a Chain is the
-// signed policy with its revisions, and the Spool is the state directory. A tombstone marks a grant as ended for good.
+// signed policy with its revisions, and the AgentDir is the state directory. A tombstone marks a grant as ended for good.
 //
 // The package never starts or kills a process. Its only connection is to pim-keyfetch, its only source of identity
 // providers' keys. pam/uplink/follow passes frames to it through a Receiver, and pam/agent applies its answers to the

@@ -67,7 +67,7 @@ func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 
 	mustSave := isNew || proved.Refused == nil
 	if mustSave {
-		if err := l.spool.PutDossier(d, proved.kept); err != nil {
+		if err := l.agentDir.PutDossier(d, proved.kept); err != nil {
 			return err
 		}
 	}

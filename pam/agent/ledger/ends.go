@@ -38,5 +38,5 @@ func (l *Ledger) end(h *heldDossier, how storage.EndedHow) error {
 func (l *Ledger) saveTombstone(request statement.Hash, t storage.Tombstone) error {
 	l.saving.Lock()
 	defer l.saving.Unlock()
-	return l.spool.PutTombstone(request, t)
+	return l.agentDir.PutTombstone(request, t)
 }

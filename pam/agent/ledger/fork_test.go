@@ -33,7 +33,7 @@ func TestRootResolvesAForkByNamingTheBranch(t *testing.T) {
 		}
 	}
 	keep := func(hash statement.Hash) error {
-		_, err := m.Spool().KeepBranch(hash)
+		_, err := m.AgentDir().KeepBranch(hash)
 		a = a.reopen()
 		return err
 	}
@@ -57,7 +57,7 @@ func TestRootResolvesAForkByNamingTheBranch(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.wantForked(t, "after naming this branch, and then an older revision", false)
-	if left, err := m.Spool().List("fork"); err != nil || len(left) > 0 {
+	if left, err := m.AgentDir().List("fork"); err != nil || len(left) > 0 {
 		t.Errorf("0.5.0 would still find the evidence %v: %v", left, err)
 	}
 	show(rival, laterRival)

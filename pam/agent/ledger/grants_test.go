@@ -43,7 +43,7 @@ func TestGrantIsOverAtItsEnd(t *testing.T) {
 	if g.IsOver(99) || !g.IsOver(100) {
 		t.Error("it does not end at 100")
 	}
-	if refused := (Grant{Refused: errNotInSpool}); refused.IsOver(100) {
+	if refused := (Grant{Refused: errNotInAgentDir}); refused.IsOver(100) {
 		t.Error("a grant that a later approval may prove is over")
 	}
 	g.Tombstone = new(storage.Tombstone)
@@ -68,7 +68,7 @@ func TestExtensionContinuesTheSameAccessWithoutAGap(t *testing.T) {
 		"as requested":     {func(*Grant) {}, true},
 		"expired":          {func(g *Grant) { g.Tombstone = &storage.Tombstone{How: storage.EndedByLapse} }, true},
 		"revoked":          {func(g *Grant) { g.Tombstone = &storage.Tombstone{How: storage.EndedByRevoke} }, false},
-		"refused":          {func(g *Grant) { g.Refused = errNotInSpool }, false},
+		"refused":          {func(g *Grant) { g.Refused = errNotInAgentDir }, false},
 		"of another grant": {func(g *Grant) { g.Extends = g.ID }, false},
 		"of another user":  {func(g *Grant) { g.Person = "erin" }, false},
 		"of another role":  {func(g *Grant) { g.Role = "root" }, false},

@@ -48,7 +48,7 @@ func (l *Ledger) logAnnounced(early *policy.Announced, remaining time.Duration) 
 	}
 }
 
-// logIfInvalid logs the error from a write to the spool. Such a write fails only if the value cannot be encoded.
+// logIfInvalid logs the error from a write to the state directory. Such a write fails only if the value cannot be encoded.
 func (l *Ledger) logIfInvalid(err error) {
 	if err != nil {
 		l.log.Error("cannot encode a state file", "error", err)

@@ -58,7 +58,7 @@ func TestAHostThatHasSeenItsNewLabelsRefusesTheOldOnes(t *testing.T) {
 		}
 		l = l.reopen()
 	}
-	if _, host, err := m.Spool().Policy(); err != nil || host.Labels["tier"] != "web" {
+	if _, host, err := m.AgentDir().Policy(); err != nil || host.Labels["tier"] != "web" {
 		t.Errorf("enforce would use the labels %v (%v)", host.Labels, err)
 	}
 }

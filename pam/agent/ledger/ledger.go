@@ -28,7 +28,7 @@ import (
 
 // Config holds the ledger's dependencies. Every field is required.
 type Config struct {
-	Spool        *storage.Spool
+	AgentDir     *storage.AgentDir
 	RunDir       string             // /run/pim-ssh
 	EnforcingDir string             // /var/lib/pim-ssh/enforcing, which exists while this host enforces
 	MachineID    statement.Hash     // see HashMachineID
@@ -48,7 +48,7 @@ type Config struct {
 // that runs under either lock is the one passed to Find.
 type Ledger struct {
 	config    Config
-	spool     *storage.Spool
+	agentDir  *storage.AgentDir
 	clock     clock.Clock
 	log       *slog.Logger
 	lockFile  *os.File
@@ -101,7 +101,7 @@ func Open(c Config) (*Ledger, error) {
 
 	l := &Ledger{
 		config:        c,
-		spool:         c.Spool,
+		agentDir:      c.AgentDir,
 		clock:         c.Clock,
 		log:           c.Log,
 		lockFile:      lockFile,
@@ -112,12 +112,12 @@ func Open(c Config) (*Ledger, error) {
 	}
 
 	var saved storage.Contents
-	err = l.spool.TakeOver(c.RunDir)
+	err = l.agentDir.TakeOver(c.RunDir)
 	if err == nil {
-		saved, err = l.spool.Load()
+		saved, err = l.agentDir.Load()
 	}
 	if err == nil {
-		err = l.spool.CheckMachine(c.MachineID)
+		err = l.agentDir.CheckMachine(c.MachineID)
 	}
 	if err == nil {
 		l.contact, err = l.loadContact(saved.Contact)
@@ -163,7 +163,7 @@ func Open(c Config) (*Ledger, error) {
 	l.blocks = blocklist.Open(blocklist.Config{
 		StateDir:    filepath.Dir(c.EnforcingDir),
 		RunDir:      c.RunDir,
-		CountFile:   l.spool.Path(storage.BlockCountFile),
+		CountFile:   l.agentDir.Path(storage.BlockCountFile),
 		Hierarchies: c.Hierarchies,
 		IsEnforcing: l.IsEnforcing,
 		Clock:       c.Clock,
@@ -171,7 +171,7 @@ func Open(c Config) (*Ledger, error) {
 	})
 	l.blocks.Sync(l.chain.Current())
 
-	l.spool.Reserve()
+	l.agentDir.Reserve()
 	l.saveNewestTime(max(l.newestTime, l.clock.Now()))
 	l.checkUpToDate() // after a write, which shows whether the disk is writable
 	l.proveWaiting()
@@ -200,7 +200,7 @@ func (l *Ledger) Close() error {
 	return errors.Join(unix.Flock(int(l.lockFile.Fd()), unix.LOCK_UN), l.lockFile.Close())
 }
 
-var errNotInSpool = errors.New("its grant proof is no longer in the state directory")
+var errNotInAgentDir = errors.New("its grant proof is no longer in the state directory")
 
 // Reload reads the state directory again. It never returns to an older policy, and never forgets that a grant ended.
 func (l *Ledger) Reload() error {
@@ -208,7 +208,7 @@ func (l *Ledger) Reload() error {
 	l.saving.Lock()
 	defer l.saving.Unlock()
 
-	saved, err := l.spool.Load()
+	saved, err := l.agentDir.Load()
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (l *Ledger) Reload() error {
 	}
 	for stem, h := range l.dossiers {
 		if _, isSaved := saved.Dossiers[stem]; !isSaved && h.grant.Tombstone == nil {
-			h.grant.Refused = errNotInSpool
+			h.grant.Refused = errNotInAgentDir
 		}
 		l.logIfRefused(h)
 	}
@@ -257,7 +257,7 @@ func (l *Ledger) Reload() error {
 
 // Maintain advances the newest time seen. The agent's loop calls it at the start of each round.
 func (l *Ledger) Maintain() {
-	l.spool.LimitReads() // startup is over, so all essential files have been read
+	l.agentDir.LimitReads() // startup is over, so all essential files have been read
 	l.advanceCertainTime()
 	l.raiseNewestTime()
 }

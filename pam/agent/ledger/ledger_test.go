@@ -30,7 +30,7 @@ type testLedger struct {
 }
 
 func configOf(m *hosttest.Machine) Config {
-	return Config{Spool: m.Spool(), RunDir: filepath.Join(m.Dir, "run"), EnforcingDir: filepath.Join(m.Dir, "enforcing"),
+	return Config{AgentDir: m.AgentDir(), RunDir: filepath.Join(m.Dir, "run"), EnforcingDir: filepath.Join(m.Dir, "enforcing"),
 		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: DefaultLimits(), Clock: m.Clock.Clock(), Random: rand.Reader,
 		Log: m.Log.Logger(), KeyFetcher: m.KeyFetcher()}
 }
@@ -42,7 +42,7 @@ func openLedger(m *hosttest.Machine) *testLedger {
 		m.T.Fatal(err)
 	}
 	m.T.Cleanup(func() { _ = l.Close() })
-	reporter, err := report.New(report.Config{Host: l, Identity: l.enrolment.Identity, Spool: l.spool, Clock: l.clock, Log: l.log})
+	reporter, err := report.New(report.Config{Host: l, Identity: l.enrolment.Identity, AgentDir: l.agentDir, Clock: l.clock, Log: l.log})
 	if err != nil {
 		m.T.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func (l *testLedger) reported() []statement.Report {
 }
 
 func (l *testLedger) logHead() statement.LogHead {
-	head, _ := l.SeenRecord()
+	head, _ := l.SeenAuditLog()
 	return head
 }
 
@@ -100,7 +100,7 @@ func beatOf(m *hosttest.Machine) watch.Frame {
 	return watch.Frame{Beat: statement.TimeOf(m.Clock.Wall())}
 }
 
-func TestASpoolThatWasCopiedFromAnotherMachineIsRefused(t *testing.T) {
+func TestAStateDirectoryThatWasCopiedFromAnotherMachineIsRefused(t *testing.T) {
 	c := configOf(hosttest.NewMachine(t, brokertest.New(t, nil)))
 	c.MachineID = HashMachineID("m2")
 	if l, err := Open(c); err == nil {
@@ -141,12 +141,12 @@ func TestReasonsToStopAreIndependent(t *testing.T) {
 func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
-	s := m.Spool()
+	s := m.AgentDir()
 	two := hosttest.NextRevision(deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
 	if err := s.PutPolicy(two); err != nil {
 		t.Fatal(err)
 	}
-	m.LoadSpool()
+	m.LoadAgentDir()
 	for _, name := range storage.HistoryFiles {
 		s.Discard(name)
 	}
@@ -175,7 +175,7 @@ func TestAnEndedDossierIsEndedForEver(t *testing.T) {
 	ended := d
 	ended.Ended = &broker.Ended{How: broker.EndedByReturn, At: brokertest.Now()}
 	m.StoreDossier(ended)
-	m.LoadSpool()
+	m.LoadAgentDir()
 	m.StoreDossier(d)
 	a := openLedger(m)
 	a.runLoop()
@@ -185,7 +185,7 @@ func TestAnEndedDossierIsEndedForEver(t *testing.T) {
 func TestAHostThatIsNotEnrolledOrDamagedHasNoLedger(t *testing.T) {
 	for _, file := range []string{"identity", storage.EnrolmentFile} {
 		c := configOf(hosttest.NewMachine(t, brokertest.New(t, nil)))
-		if err := os.Remove(c.Spool.Path(file)); err != nil {
+		if err := os.Remove(c.AgentDir.Path(file)); err != nil {
 			t.Fatal(err)
 		}
 		if l, err := Open(c); err == nil {
@@ -233,12 +233,12 @@ func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
 	revoked := h.revoke(h.grant("erin"))
 	newest := h.Snapshot().NewestTime
 	contact := h.clock.Now() - 100
-	h.spool.DropDossier(dropped.Stem())
-	h.spool.DropDossier(revoked.Stem())
-	h.must(errors.Join(h.spool.PutTime(storage.NewestTimeFile, newest-100), h.spool.PutTime(storage.ContactFile, contact),
+	h.agentDir.DropDossier(dropped.Stem())
+	h.agentDir.DropDossier(revoked.Stem())
+	h.must(errors.Join(h.agentDir.PutTime(storage.NewestTimeFile, newest-100), h.agentDir.PutTime(storage.ContactFile, contact),
 		h.Reload()))
 	h.wantOpens(dropped.Stem(), false)
-	h.spool.Discard(storage.ContactFile)
+	h.agentDir.Discard(storage.ContactFile)
 	h.must(h.Reload())
 	if s := h.Snapshot(); s.NewestTime != newest || s.Contact.Wall != contact {
 		t.Errorf("the newest time is %s, the last contact %s", s.NewestTime, s.Contact.Wall)
@@ -249,11 +249,11 @@ func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
 
 	h.must(h.takePolicy(hosttest.NextRevision(h.d, replaceBroker).Proofs()[1]))
 	for _, name := range storage.HistoryFiles {
-		h.spool.Discard(name)
+		h.agentDir.Discard(name)
 	}
 	for _, lose := range [][2]string{{"policy/" + storage.PolicyName(2), "older"},
 		{storage.EnrolmentFile, "not enrolled"}} {
-		h.spool.Discard(lose[0])
+		h.agentDir.Discard(lose[0])
 		if err := h.Reload(); err == nil || !strings.Contains(err.Error(), lose[1]) {
 			t.Errorf("without %s: %v", lose[0], err)
 		}
@@ -272,7 +272,7 @@ func TestAForkOrALostRevisionStillStopsGrantingAfterTheNextRevision(t *testing.T
 		if isFork {
 			h.must(h.takePolicy(other.Proofs()[1]))
 		} else {
-			h.must(h.spool.PutJSON(statement.PolicyRef{Revision: 9, Hash: two.Ref().Hash}, storage.NewestPolicyFile))
+			h.must(h.agentDir.PutJSON(statement.PolicyRef{Revision: 9, Hash: two.Ref().Hash}, storage.NewestPolicyFile))
 		}
 		h.must(h.takePolicy(three.Proofs()[2]))
 		if h.Snapshot().Stopped == nil {

@@ -28,15 +28,15 @@ type certainTime struct {
 const certainFile = "certain-time.json"
 
 // loadCertainTime continues from the last agent of this boot, or else from the time in the state directory.
-func (l *Ledger) loadCertainTime(inSpool statement.Time) (certainTime, error) {
-	boot, err := l.loadBoottime(certainFile, inSpool, l.clock.Boot())
-	return certainTime{time: inSpool, boot: boot}, err
+func (l *Ledger) loadCertainTime(inAgentDir statement.Time) (certainTime, error) {
+	boot, err := l.loadBoottime(certainFile, inAgentDir, l.clock.Boot())
+	return certainTime{time: inAgentDir, boot: boot}, err
 }
 
 func (l *Ledger) saveCertainTime() {
 	c := &l.certain
 	c.saved = c.time
-	l.logIfInvalid(l.spool.PutTime(storage.CertainTimeFile, c.time))
+	l.logIfInvalid(l.agentDir.PutTime(storage.CertainTimeFile, c.time))
 	l.saveBoottime(certainFile, c.time, c.boot)
 }
 
@@ -97,7 +97,7 @@ func (l *Ledger) raiseNewestTime() {
 func (l *Ledger) saveNewestTime(newest statement.Time) {
 	l.saving.Lock()
 	defer l.saving.Unlock()
-	l.logIfInvalid(l.spool.PutTime(storage.NewestTimeFile, newest))
+	l.logIfInvalid(l.agentDir.PutTime(storage.NewestTimeFile, newest))
 }
 
 // advanceCertainTime updates the certain time. It also lowers the newest time seen if only this host's clock ever
@@ -141,9 +141,9 @@ func (l *Ledger) advanceCertainTime() {
 func (l *Ledger) rewindForgotten(now statement.Time) {
 	l.saving.Lock()
 	defer l.saving.Unlock()
-	if !l.spool.Has(storage.ForgottenFile) {
+	if !l.agentDir.Has(storage.ForgottenFile) {
 		return
 	}
 	l.forgotten.Rewind(now)
-	l.logIfInvalid(l.spool.PutForgotten(l.forgotten))
+	l.logIfInvalid(l.agentDir.PutForgotten(l.forgotten))
 }

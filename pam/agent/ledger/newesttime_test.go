@@ -52,7 +52,7 @@ func TestSignedTimesRaiseTheNewestTimeOnlyALittle(t *testing.T) {
 		h.send(watch.Frame{Dossier: &d})
 		h.runLoop()
 		h.restart()
-		if got := h.m.LoadSpool().NewestTime.Sub(h.clock.Now()); got != want {
+		if got := h.m.LoadAgentDir().NewestTime.Sub(h.clock.Now()); got != want {
 			t.Errorf("a grant %d s ahead put it %d s ahead, want %d", ahead, got, want)
 		}
 	}
@@ -60,12 +60,12 @@ func TestSignedTimesRaiseTheNewestTimeOnlyALittle(t *testing.T) {
 
 func TestAnIdleHostDoesNotRewriteItsTimes(t *testing.T) {
 	h := newAgingHost(t)
-	h.spool.Discard(storage.NewestTimeFile)
-	h.spool.Discard(storage.CertainTimeFile)
+	h.agentDir.Discard(storage.NewestTimeFile)
+	h.agentDir.Discard(storage.CertainTimeFile)
 	for _, seconds := range []statement.Seconds{0, clock.MaxBehind/2 - 1, 1} {
 		h.m.Clock.Pass(seconds.Std())
 		h.Maintain()
-		if want := seconds == 1; h.spool.Has(storage.NewestTimeFile) != want || h.spool.Has(storage.CertainTimeFile) != want {
+		if want := seconds == 1; h.agentDir.Has(storage.NewestTimeFile) != want || h.agentDir.Has(storage.CertainTimeFile) != want {
 			t.Errorf("%d s later, want them written: %v", seconds, want)
 		}
 	}
@@ -78,7 +78,7 @@ func TestAgeOfAContactComesFromRunOnlyForTheSameBootAndContact(t *testing.T) {
 	}{
 		"a restart":       {func(*agingHost, string) {}, time.Hour},
 		"a reboot":        {func(h *agingHost, _ string) { h.m.BootID += "+" }, time.Minute},
-		"another contact": {func(h *agingHost, _ string) { h.must(h.spool.PutTime(storage.ContactFile, h.clock.Now())) }, 0},
+		"another contact": {func(h *agingHost, _ string) { h.must(h.agentDir.PutTime(storage.ContactFile, h.clock.Now())) }, 0},
 		"a damaged file": {func(h *agingHost, path string) {
 			data, _ := os.ReadFile(path)
 			h.must(os.WriteFile(path, append(data, '{'), 0o600))
@@ -97,7 +97,7 @@ func TestAgeOfAContactComesFromRunOnlyForTheSameBootAndContact(t *testing.T) {
 func TestARestartWithTheClockSetBackKeepsWhatHasExpired(t *testing.T) {
 	h := newAgingHost(t)
 	expired := broker.RequestSpan{Asked: h.clock.Now() - 600, Until: h.clock.Now()}
-	h.must(h.spool.PutForgotten(storage.Forgotten{Expired: expired}))
+	h.must(h.agentDir.PutForgotten(storage.Forgotten{Expired: expired}))
 	h.m.Clock.Set(-time.Hour, 0)
 	h.restart()
 	if !h.forgotten.Covers(expired) {

@@ -31,7 +31,7 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	case errors.Is(err, policy.ErrGap) && r.announced != nil:
 		return nil // it follows the announced revision, and is requested again after that one
 	case errors.As(err, &fork):
-		if l.spool.IsConfirmed(l.Chain(), fork.Revision) {
+		if l.agentDir.IsConfirmed(l.Chain(), fork.Revision) {
 			return nil
 		}
 		if !r.throttle.Recently("fork", clock.LogPause) {
@@ -41,7 +41,7 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 		l.saving.Lock()
 		defer l.saving.Unlock()
 		l.setStop(policyBroken, err)
-		return l.spool.PutFork(fork)
+		return l.agentDir.PutFork(fork)
 	case err != nil:
 		followsRefused := errors.Is(err, policy.ErrGap) && r.skipped.policyRefusedAt != 0
 		if !followsRefused { // else the earlier warning names the cause
@@ -78,13 +78,13 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 		// A broker that was removed from the policy may have named any index, and the others must not seem behind it.
 		r.reachedIndex = 0
 		r.savedIndex = 0
-		err = l.spool.PutNumber(storage.LogIndexFile, 0)
+		err = l.agentDir.PutNumber(storage.LogIndexFile, 0)
 	}
 
 	r.announced = nil
-	err = errors.Join(err, l.spool.PutPolicy(next))
-	l.spool.Discard(storage.AnnouncedFile)
-	broken := errors.Join(l.spool.CheckNewest(next), l.spool.CheckForks(next))
+	err = errors.Join(err, l.agentDir.PutPolicy(next))
+	l.agentDir.Discard(storage.AnnouncedFile)
+	broken := errors.Join(l.agentDir.CheckNewest(next), l.agentDir.CheckForks(next))
 	if err != nil {
 		l.saving.Unlock()
 		return err

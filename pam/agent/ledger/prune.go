@@ -60,7 +60,7 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	ends := chooseEnds(l.idleEnds(onMachine), now, crowded)
 	if len(ends) < forgetAtOnce && m.Boot >= l.nextExpiryAt {
 		l.nextExpiryAt = m.Boot + expiryPause
-		if err := l.spool.DropOldAside(now); err != nil {
+		if err := l.agentDir.DropOldAside(now); err != nil {
 			l.log.Error("cannot delete old files from the aside directory", "error", err)
 		}
 	}
@@ -80,10 +80,10 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	}
 	l.mu.Unlock()
 
-	err := l.spool.PutForgotten(l.forgotten)
+	err := l.agentDir.PutForgotten(l.forgotten)
 	l.logIfInvalid(err)
 	if err == nil {
-		l.spool.DropRequests(requests)
+		l.agentDir.DropRequests(requests)
 	}
 	if crowded || len(ends) == forgetAtOnce {
 		l.changed.Set() // another round may have more to delete
@@ -176,7 +176,7 @@ func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
 		l.mu.Lock()
 		delete(l.dossiers, stem)
 		l.mu.Unlock()
-		l.spool.DropDossier(stem)
+		l.agentDir.DropDossier(stem)
 	}
 }
 

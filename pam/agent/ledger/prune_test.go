@@ -136,7 +136,7 @@ func (h *agingHost) setClockTo(t statement.Time) { h.m.Clock.Set(t.Sub(h.clock.N
 
 // removeFloor does what the manual says after all clocks were ahead.
 func (h *agingHost) removeFloor() {
-	h.must(os.Remove(h.spool.Path(storage.NewestTimeFile)))
+	h.must(os.Remove(h.agentDir.Path(storage.NewestTimeFile)))
 	h.restart()
 }
 
@@ -148,7 +148,7 @@ func TestExpiredTombstonesReopenNothing(t *testing.T) {
 		"after a restart":                         (*agingHost).restart,
 		"after root removed the newest time seen": (*agingHost).removeFloor,
 		"with that, and a damaged file of forgotten ends": func(h *agingHost) {
-			h.must(os.WriteFile(h.spool.Path(storage.ForgottenFile), []byte(`{"expi`), 0o600))
+			h.must(os.WriteFile(h.agentDir.Path(storage.ForgottenFile), []byte(`{"expi`), 0o600))
 			h.removeFloor()
 			h.restart()
 		},
@@ -270,7 +270,7 @@ func TestHostWithTheTombstonesOfYearsRecovers(t *testing.T) {
 		limit = 500
 	}
 	put := func(request statement.Hash, at statement.Time) {
-		h.must(os.WriteFile(h.spool.Path(storage.TombstoneDir, request.String()+".json"),
+		h.must(os.WriteFile(h.agentDir.Path(storage.TombstoneDir, request.String()+".json"),
 			fmt.Appendf(nil, `{"how":"withdraw","at":%q}`, at), 0o600))
 	}
 	for n := range count {
@@ -420,8 +420,8 @@ func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
 
 func TestTheLoopDeletesOldFilesThatWereSetAside(t *testing.T) {
 	h := newAgingHost(t)
-	h.m.WriteFile(h.spool.Path(storage.ReportDir, "refused.json"), "{}", 0o600)
-	h.spool.SetAside(errors.New("no"), storage.ReportDir, "refused.json")
+	h.m.WriteFile(h.agentDir.Path(storage.ReportDir, "refused.json"), "{}", 0o600)
+	h.agentDir.SetAside(errors.New("no"), storage.ReportDir, "refused.json")
 	before := h.m.CountFiles(storage.AsideDir)
 	h.pass(91 * day)
 	if n := h.m.CountFiles(storage.AsideDir); before != 1 || n != 0 {

@@ -38,7 +38,7 @@ func (r *Receiver) takeRemoval(p statement.Proof) error {
 
 	removed := storage.RemovedError{Removal: body}
 	l.setStop(hostRemoved, removed)
-	err = l.spool.PutJSON(p, storage.RemovalFile)
+	err = l.agentDir.PutJSON(p, storage.RemovalFile)
 	l.log.Warn("THIS HOST WAS REMOVED FROM THE DEPLOYMENT: sessions under grants are being ended, and new ones are refused",
 		"operator", body.Person, "signed", body.Created, "why", body.Why, "try", storage.RemovedHint)
 	l.RevokeAll("this host was removed")

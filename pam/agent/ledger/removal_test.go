@@ -73,17 +73,17 @@ func TestATornRemovalStillCounts(t *testing.T) {
 	a := openLedger(m)
 	proof := hosttest.SignRemoval(a.enrolment.Identity, d, nil)
 	_ = a.Close()
-	m.WriteSpoolFile(hosttest.Encode(t, proof)[:40], storage.RemovalFile)
+	m.WriteAgentFile(hosttest.Encode(t, proof)[:40], storage.RemovalFile)
 	a = openLedger(m)
 	if a.Snapshot().Removed == nil {
 		t.Error("it is a host again")
 	}
 	_ = a.Close()
-	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
+	if _, err := m.AgentDir().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}
-	m.WriteSpoolFile(hosttest.Encode(t, proof), storage.RemovalFile)
+	m.WriteAgentFile(hosttest.Encode(t, proof), storage.RemovalFile)
 	a = openLedger(m)
 	if a.Snapshot().Removed != nil {
 		t.Errorf("enrolled anew: %v", a.Snapshot().Removed)
@@ -95,13 +95,13 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	token := deployment.HostToken("db1", map[string]string{"tier": "db"})
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); broker.KindOf(err) != broker.Conflict {
+	if _, err := m.AgentDir().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); broker.KindOf(err) != broker.Conflict {
 		t.Errorf("a host that no broker knows was enrolled again: %v", err)
 	}
-	if err := m.Spool().PutTime(storage.EnrolledFile, 1); err != nil {
+	if err := m.AgentDir().PutTime(storage.EnrolledFile, 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); broker.KindOf(err) != broker.Conflict {
+	if _, err := m.AgentDir().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); broker.KindOf(err) != broker.Conflict {
 		t.Errorf("a host that is one was enrolled again: %v", err)
 	}
 	a := openLedger(m)
@@ -117,10 +117,10 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = a.Close()
-	if _, err := m.Spool().Enrol([]byte("{}"), hosttest.MachineID, statement.Ed25519, rand.Reader); err == nil || !m.Spool().MayEnrolAgain() {
-		t.Errorf("by no token: %v, removed %v", err, m.Spool().MayEnrolAgain())
+	if _, err := m.AgentDir().Enrol([]byte("{}"), hosttest.MachineID, statement.Ed25519, rand.Reader); err == nil || !m.AgentDir().MayEnrolAgain() {
+		t.Errorf("by no token: %v, removed %v", err, m.AgentDir().MayEnrolAgain())
 	}
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
+	if _, err := m.AgentDir().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 		t.Fatal(err)
 	}
 	a = openLedger(m)
@@ -129,7 +129,7 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 		a.Snapshot().Contact.Wall != 0 {
 		t.Errorf("removed: %v, the same identity: %v", a.Snapshot().Removed, same)
 	}
-	if next := a.spool.NextSequence(1); next != 2 { // the refusal was never sent
+	if next := a.agentDir.NextSequence(1); next != 2 { // the refusal was never sent
 		t.Errorf("its next report is number %d", next)
 	}
 	if err := a.takeDossier(d); err != nil {
@@ -171,13 +171,13 @@ func TestANewEnrolmentKeepsTheNewerPolicy(t *testing.T) {
 			}
 			_ = a.Close()
 			c.of.Chain = c.token
-			if _, err := m.Spool().Enrol(c.of.HostToken("db2", nil), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
+			if _, err := m.AgentDir().Enrol(c.of.HostToken("db2", nil), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 				t.Fatal(err)
 			}
-			if got := m.LoadSpool(); got.Chain.Ref() != c.want.Ref() || got.PolicyError != nil {
+			if got := m.LoadAgentDir(); got.Chain.Ref() != c.want.Ref() || got.PolicyError != nil {
 				t.Errorf("the agent has %v, want %v; halted by %v", got.Chain.Ref(), c.want.Ref(), got.PolicyError)
 			}
-			if got, _, err := m.Spool().Policy(); err != nil || got.Ref() != c.want.Ref() {
+			if got, _, err := m.AgentDir().Policy(); err != nil || got.Ref() != c.want.Ref() {
 				t.Errorf("enforce has %v, want %v; %v", got.Ref(), c.want.Ref(), err)
 			}
 		})
@@ -191,12 +191,12 @@ func TestANewEnrolmentKeepsARestoreThatIsNewerThanItsToken(t *testing.T) {
 		m := hosttest.NewMachine(t, d)
 		token := d.HostToken("db2", nil)
 		proof := hosttest.SignRestore(d, func(r *statement.Restore) { r.Created -= age })
-		m.WriteSpoolFile(hosttest.Encode(t, proof), storage.EpochFile)
-		m.WriteSpoolFile(nil, storage.UnknownHostFile)
-		if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
+		m.WriteAgentFile(hosttest.Encode(t, proof), storage.EpochFile)
+		m.WriteAgentFile(nil, storage.UnknownHostFile)
+		if _, err := m.AgentDir().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 			t.Fatal(err)
 		}
-		if c := m.LoadSpool(); c.Epoch.IsZero() == kept || c.EpochError != nil {
+		if c := m.LoadAgentDir(); c.Epoch.IsZero() == kept || c.EpochError != nil {
 			t.Errorf("a restore of %d s ago: epoch %d, %v", age, c.Epoch.Epoch, c.EpochError)
 		}
 	}

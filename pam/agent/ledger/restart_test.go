@@ -31,8 +31,8 @@ func TestThreatSavedKeyOfAGrantDatedAheadIsDropped(t *testing.T) {
 			d, _ := l.dossierOf(ahead)
 			keys := storage.ProviderKeys{"corp": stolen.Issuer().Keys}
 			l.dossiers[ahead].grant.kept = keys
-			l.must(l.spool.PutDossier(d, keys))
-			l.must(l.spool.PutTime(storage.NewestTimeFile, l.clock.Now()))
+			l.must(l.agentDir.PutDossier(d, keys))
+			l.must(l.agentDir.PutTime(storage.NewestTimeFile, l.clock.Now()))
 			l.revise(func(i *policy.Issuer) { *i = fetched })
 			load(l)
 			l.wantProved(ahead, false)
@@ -49,8 +49,8 @@ func TestThreatSavedKeyIsDroppedAlsoIfTheGrantIsNotProvedYet(t *testing.T) {
 	ahead := l.approve(l.corp)
 	d, _ := l.dossierOf(ahead)
 	d.Decisions = nil
-	l.must(l.spool.PutDossier(d, storage.ProviderKeys{"corp": l.corp.Issuer().Keys}))
-	l.must(l.spool.PutTime(storage.NewestTimeFile, l.clock.Now()))
+	l.must(l.agentDir.PutDossier(d, storage.ProviderKeys{"corp": l.corp.Issuer().Keys}))
+	l.must(l.agentDir.PutTime(storage.NewestTimeFile, l.clock.Now()))
 	l.testLedger = l.reopen()
 	if g, _ := l.Lookup(ahead); g.Refused == nil || len(g.kept) > 0 {
 		t.Errorf("it has the keys %v, and is refused with %v", g.kept, g.Refused)
@@ -62,7 +62,7 @@ func TestAClockThatIsBehindAtBootDropsNoSavedKey(t *testing.T) {
 	l.must(l.fetch())
 	stem := l.approve(l.corp)
 	g, _ := l.Lookup(stem)
-	l.must(l.spool.PutTime(storage.NewestTimeFile, g.Newest.Add(-broker.MaxAhead)))
+	l.must(l.agentDir.PutTime(storage.NewestTimeFile, g.Newest.Add(-broker.MaxAhead)))
 	l.machine.Clock.Set(-time.Hour, 0)
 	l.machine.BootID += "+"
 	l.testLedger = l.reopen()

@@ -80,13 +80,13 @@ func hasSameCustodians(chain policy.Chain, revision uint64) bool {
 // custodians.
 func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 	l := r.ledger
-	if err := errors.Join(l.spool.PutJSON(e.Proof, storage.EpochFile), l.spool.PutNumber(storage.LogIndexFile, 0)); err != nil {
+	if err := errors.Join(l.agentDir.PutJSON(e.Proof, storage.EpochFile), l.agentDir.PutNumber(storage.LogIndexFile, 0)); err != nil {
 		return err
 	}
 
 	if isInOffice && e.MayLackEvents() {
-		if l.spool.Has(storage.CheckpointFile) {
-			l.spool.SetAside(fmt.Errorf("the audit log that was restored for epoch %d does not contain this checkpoint: %s", e.Epoch, e.DespiteText()),
+		if l.agentDir.Has(storage.CheckpointFile) {
+			l.agentDir.SetAside(fmt.Errorf("the audit log that was restored for epoch %d does not contain this checkpoint: %s", e.Epoch, e.DespiteText()),
 				storage.CheckpointFile)
 		}
 		l.setCheckpoint(nil)

@@ -207,17 +207,17 @@ func TestBrokerOfAnEarlierEpochIsSkipped(t *testing.T) {
 // The host saw 300 events of b1, and the backup has 200.
 func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 	d := brokertest.New(t, hosttest.AddRoles)
-	short := hosttest.NewRecord(t, 230, 210)                // goes on from the backup, in another way
-	long := hosttest.NewRecord(t, 700, 210)                 // and has outgrown what was seen
-	whole := hosttest.NewRecord(t, 330, hosttest.Unchanged) // the backup held all
-	other := hosttest.NewRecord(t, 230, 100)                // does not go on from the backup at all
+	short := hosttest.NewAuditLog(t, 230, 210)                // goes on from the backup, in another way
+	long := hosttest.NewAuditLog(t, 700, 210)                 // and has outgrown what was seen
+	whole := hosttest.NewAuditLog(t, 330, hosttest.Unchanged) // the backup held all
+	other := hosttest.NewAuditLog(t, 230, 100)                // does not go on from the backup at all
 	all := func(r *statement.Restore) {
 		r.Size = 300
-		r.Root = hosttest.NewRecord(t, 300, hosttest.Unchanged).Head.Root
+		r.Root = hosttest.NewAuditLog(t, 300, hosttest.Unchanged).Head.Root
 	}
 	for sentence, c := range map[string]struct {
 		edit func(*statement.Restore)
-		from hosttest.Record
+		from hosttest.AuditLog
 		want error
 	}{
 		"an older head, nobody says why": {nil, short, audit.ErrShrunk},
@@ -229,21 +229,21 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 		"an older head that has grown, and dave says why": {addReason, long, nil},
 		"a head that holds all that was seen":             {all, whole, nil},
 		"another record than the one dave signed":         {addReason, other, audit.ErrForked},
-		"fewer events than dave signed": {addReason, hosttest.NewRecord(t, 150, hosttest.Unchanged),
+		"fewer events than dave signed": {addReason, hosttest.NewAuditLog(t, 150, hosttest.Unchanged),
 			audit.ErrShrunk},
 		"what was seen, but not what dave signed": {func(r *statement.Restore) {
 			r.Size = 310
-			r.Root = hosttest.NewRecord(t, 310, 305).Head.Root
+			r.Root = hosttest.NewAuditLog(t, 310, 305).Head.Root
 		}, whole, audit.ErrForked},
 		"a backup of the same length, in which one is another": {func(r *statement.Restore) {
 			r.Size = 300
-			r.Root = hosttest.NewRecord(t, 300, 5).Head.Root
-		}, hosttest.NewRecord(t, 330, 5), audit.ErrForked},
+			r.Root = hosttest.NewAuditLog(t, 300, 5).Head.Root
+		}, hosttest.NewAuditLog(t, 330, 5), audit.ErrForked},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := hosttest.NewMachine(t, d)
 			a := openLedger(m)
-			first := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+			first := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 			if err := a.takeCheckpoint(first.Signed(t, d, d.LogKey), first.Source()); err != nil {
 				t.Fatal(err)
 			}
@@ -275,14 +275,14 @@ func TestCheckpointThatARestoreLeavesOutIsSetAside(t *testing.T) {
 	d := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, d)
 	a := openLedger(m)
-	first := hosttest.NewRecord(t, 300, hosttest.Unchanged)
+	first := hosttest.NewAuditLog(t, 300, hosttest.Unchanged)
 	if err := a.takeCheckpoint(first.Signed(t, d, d.LogKey), first.Source()); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.takeRestore(hosttest.SignRestore(d, addReason)); !errors.Is(err, ErrStartOver) {
 		t.Fatal(err)
 	}
-	aside, err := os.ReadDir(a.spool.Path(storage.AsideDir))
+	aside, err := os.ReadDir(a.agentDir.Path(storage.AsideDir))
 	if err != nil || !slices.ContainsFunc(aside, func(e os.DirEntry) bool {
 		return strings.HasPrefix(e.Name(), storage.CheckpointFile)
 	}) {
@@ -345,7 +345,7 @@ func TestTornRestoreStopsGranting(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = a.Close()
-	m.WriteSpoolFile(hosttest.Encode(t, proof)[:40], storage.EpochFile)
+	m.WriteAgentFile(hosttest.Encode(t, proof)[:40], storage.EpochFile)
 	for range 2 { // and a restart does not help
 		a = openLedger(m)
 		d := hosttest.DossierAfterRestore(deployment)

@@ -87,7 +87,7 @@ func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
 	if len(g.kept) == 0 || date <= latest {
 		return g
 	}
-	l.logIfInvalid(l.spool.PutDossier(d, nil))
+	l.logIfInvalid(l.agentDir.PutDossier(d, nil))
 	return prove(saved.Chain, d, nil, host)
 }
 
@@ -100,7 +100,7 @@ func (l *Ledger) proveWaiting() {
 	for _, stem := range l.Stems() {
 		l.saving.Lock()
 		g, _ := l.Lookup(stem)
-		mayProve := g.Refused != nil && g.Refused != errNotInSpool && g.Tombstone == nil
+		mayProve := g.Refused != nil && g.Refused != errNotInAgentDir && g.Tombstone == nil
 		d, known := l.dossierOf(stem)
 		if known && mayProve && len(broker.SignInsOf(d)) > 0 {
 			l.logIfInvalid(l.proveAndSave(d, false))

@@ -200,7 +200,7 @@ func TestAFetchBringsBackNoGrantThatRootRemoved(t *testing.T) {
 	l := newSignInLedger(t)
 	l.must(l.fetch())
 	stem := l.approve(l.corp)
-	l.spool.DropDossier(stem)
+	l.agentDir.DropDossier(stem)
 	l.must(errors.Join(l.Reload(), l.fetch()))
 	l.wantProved(stem, false)
 }

@@ -33,7 +33,7 @@ type Receiver struct {
 
 // NewReceiver returns the receiver of a ledger.
 func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore statement.Restore, known uint64)) *Receiver {
-	index, err := l.spool.ReadNumber(storage.LogIndexFile)
+	index, err := l.agentDir.ReadNumber(storage.LogIndexFile)
 	if err != nil {
 		l.log.Error("cannot read the last log index; continuing from the index of the next broker", "error", err)
 	}

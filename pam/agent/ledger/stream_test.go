@@ -228,7 +228,7 @@ func TestOnlyABeatWithAValidCheckpointIsContactAndIsSaved(t *testing.T) {
 	want := h.clock.Now()
 	h.m.Clock.Pass(time.Minute)
 	h.send(watch.Frame{Beat: h.clock.Now(), Checkpoint: "forged"})
-	if got, saved := h.Snapshot().Contact.Wall, h.m.LoadSpool().Contact; got != want || saved != want {
+	if got, saved := h.Snapshot().Contact.Wall, h.m.LoadAgentDir().Contact; got != want || saved != want {
 		t.Errorf("the last contact is %s, and on disk %s; want %s", got, saved, want)
 	}
 }

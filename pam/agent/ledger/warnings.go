@@ -32,7 +32,7 @@ func (l *Ledger) Warnings() []finding.Finding {
 func (l *Ledger) DoubtsAuditLog() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	_, doubts := l.warnings[finding.RecordNotBelieved]
+	_, doubts := l.warnings[finding.AuditLogNotBelieved]
 	return doubts
 }
 
@@ -103,17 +103,17 @@ func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
 	case !s.Epoch.IsZero() && !s.Epoch.MustBeShown(s.Chain):
 		next = "pim-ssh audit verify; if that succeeds, this host missed a restore that a former operator signed; on " +
 			"this host: rm " +
-			l.spool.Path(storage.CheckpointFile) + "; systemctl restart pim-hostd"
+			l.agentDir.Path(storage.CheckpointFile) + "; systemctl restart pim-hostd"
 	}
 
-	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
+	l.setWarning(finding.New(finding.AuditLogNotBelieved, "record",
 		"this host cannot verify a broker's audit log, so it treats that broker as unreachable: "+why.Error(), next))
 }
 
 // warnOfOldEpoch sets a finding that this host disconnected from a broker because of the broker's epoch.
 func (l *Ledger) warnOfOldEpoch(why error) {
 	epoch := l.Snapshot().Epoch.Epoch
-	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
+	l.setWarning(finding.New(finding.AuditLogNotBelieved, "record",
 		fmt.Sprintf("this host is in epoch %d, and disconnected from a broker: %v", epoch, why),
 		fmt.Sprintf("restore that broker from the same file as the others; if all brokers went back to an older "+
 			"backup or snapshot, restore again, from a backup or from pim-brokerd export: "+
@@ -165,9 +165,9 @@ func (l *Ledger) crowdedEnds() []finding.Finding {
 // diskFindings says what is wrong with the disk.
 func (l *Ledger) diskFindings() []finding.Finding {
 	const effect = "; grants and revocations still work, but a reboot loses what is not saved"
-	dir := l.spool.Path()
+	dir := l.agentDir.Path()
 	var f finding.Finding
-	switch err := l.spool.Failure(); {
+	switch err := l.agentDir.Failure(); {
 	case err == nil:
 		return nil
 	case storage.IsFull(err):

@@ -33,7 +33,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case SudoersNoDeny:
 		return Written, Sudo // an old rule would let the holder of any grant run more
 
-	case BreakglassEntries, BreakglassKeys, BreakglassPAM, PAMAsksPassword, PAMRunuser, SSHDPenalties:
+	case BreakglassSessions, BreakglassKeys, BreakglassPAM, PAMAsksPassword, PAMRunuser, SSHDPenalties:
 		return Mended, ""
 	case BreakglassAccount, BreakglassUnit:
 		if about == AboutOthersFiles {
@@ -130,7 +130,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Unfit, ""
 
 	case AgentSilent, AgentStuck, BrokerUnreachable, BrokersBehind, BrokersRefuse, BrokersUnheard, ContactStale,
-		DailyCeiling, HostUnknown, NotFollowing, PolicyDelayed, ProviderUnreachable, RecordNotBelieved, UplinkDown:
+		DailyCeiling, HostUnknown, NotFollowing, PolicyDelayed, ProviderUnreachable, AuditLogNotBelieved, UplinkDown:
 		return Connection, ""
 	}
 	return OtherWay, "" // an unknown id raises an alert but locks nobody out

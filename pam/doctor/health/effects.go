@@ -161,7 +161,7 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 
 	f := finding.New(finding.GrantingStopped, "agent", err.Error(), "journalctl -u pim-hostd -p err")
 	skewed := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.ClockSkew })
-	disbelief := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.RecordNotBelieved })
+	disbelief := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.AuditLogNotBelieved })
 	switch {
 	case errors.As(err, new(ledger.StaleError)) && disbelief >= 0:
 		return found[disbelief]

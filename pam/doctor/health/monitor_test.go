@@ -59,8 +59,8 @@ type watchedHost struct {
 func newWatchedHost(t *testing.T) *watchedHost {
 	h := &watchedHost{m: hosttest.NewMachine(t, brokertest.New(t, nil)), script: &scriptedCheck{fingerprint: "1"}}
 	h.m.Enforce()
-	h.Agent = agenttest.New(h.m, func(l *ledger.Ledger, files *storage.Spool) (_ agenttest.Reporter, err error) {
-		h.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: h.m.Clock.Clock(), Log: h.m.Log.Logger()})
+	h.Agent = agenttest.New(h.m, func(l *ledger.Ledger, files *storage.AgentDir) (_ agenttest.Reporter, err error) {
+		h.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, Clock: h.m.Clock.Clock(), Log: h.m.Log.Logger()})
 		return h.reporter, err
 	})
 	h.Monitor = New(Config{Agent: h.Agent, Reports: h.reporter, Changed: clock.NewEvent(), Clock: h.m.Clock.Clock(),

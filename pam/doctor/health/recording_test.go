@@ -22,7 +22,7 @@ func TestRevisionWithRecordingsIsCheckedAtOnce(t *testing.T) {
 		doc.V = 5
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{policy.Recipient("age1" + strings.Repeat("q", 58))}, Keep: statement.Day}
 	})
-	if err := h.m.Spool().PutPolicy(chain); err != nil {
+	if err := h.m.AgentDir().PutPolicy(chain); err != nil {
 		t.Fatal(err)
 	}
 	agenttest.Run(h.m, h.Agent)

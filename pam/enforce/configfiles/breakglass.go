@@ -17,8 +17,8 @@ const (
 	CustodianKeysFile = "/etc/ssh/pim-ssh-breakglass"
 	// BreakglassUnitFile is the path of Plan.BreakglassUnit.
 	BreakglassUnitFile = "/etc/systemd/system/pim-breakglass@.service"
-	// EntriesDir has a file for each break-glass or console session.
-	EntriesDir = "/var/lib/pim-ssh/entries"
+	// BreakglassDir has a file for each break-glass or console session.
+	BreakglassDir = "/var/lib/pim-ssh/entries"
 	// RecordingsDir is where sudo records the sessions of custodians.
 	RecordingsDir = "/var/lib/pim-ssh/recordings"
 )

@@ -34,14 +34,14 @@ func WithTokens(t testing.TB, dir string, config api.Config) error {
 	var chain policy.Chain
 	machines := make([]storage.Enrolment, len(files))
 	for n, file := range files {
-		spool, err := newHost(t, file)
+		agentDir, err := newHost(t, file)
 		if err != nil {
 			return err
 		}
-		if machines[n], err = spool.LoadEnrolment(); err != nil {
+		if machines[n], err = agentDir.LoadEnrolment(); err != nil {
 			return err
 		}
-		if chain, _, err = spool.Policy(); err != nil {
+		if chain, _, err = agentDir.Policy(); err != nil {
 			return err
 		}
 	}
@@ -61,17 +61,17 @@ func WithTokens(t testing.TB, dir string, config api.Config) error {
 func machineID(tokenFile string) statement.Hash { return statement.HashOf([]byte(tokenFile)) }
 
 // newHost returns the state of a host that has read its token.
-func newHost(t testing.TB, tokenFile string) (*storage.Spool, error) {
+func newHost(t testing.TB, tokenFile string) (*storage.AgentDir, error) {
 	token, err := os.ReadFile(tokenFile)
 	if err != nil {
 		return nil, err
 	}
-	spool, err := storage.NewSpool(filepath.Join(t.TempDir(), "host"), slog.New(slog.DiscardHandler), time.Now)
+	agentDir, err := storage.NewAgentDir(filepath.Join(t.TempDir(), "host"), slog.New(slog.DiscardHandler), time.Now)
 	if err != nil {
 		return nil, err
 	}
-	_, err = spool.Enrol(token, machineID(tokenFile), statement.Ed25519, rand.Reader)
-	return spool, err
+	_, err = agentDir.Enrol(token, machineID(tokenFile), statement.Ed25519, rand.Reader)
+	return agentDir, err
 }
 
 // Submit sends count enrolments. It retries each for a minute, because brokers limit their rate.

@@ -165,22 +165,22 @@ func (d *deployment) enrol(env *environment) {
 	secret := generate.PlainKey("token " + string(d.host.Name)).Private().Seed()
 	token := must(json.Marshal(storage.TokenFile{Chain: d.Chain.Proofs(), Token: d.HostToken(d.Admission(d.host)),
 		Secret: base64.StdEncoding.EncodeToString(secret)}))
-	spool := must(storage.NewSpool(dir, discard, func() time.Time { return d.host.Admitted.Std() }))
-	must(spool.Enrol(token, hosttest.MachineID, statement.Ed25519, crand.Reader))
-	d.identity = must(storage.PublicKey(must(spool.LoadEnrolment()).Identity))
+	agentDir := must(storage.NewAgentDir(dir, discard, func() time.Time { return d.host.Admitted.Std() }))
+	must(agentDir.Enrol(token, hosttest.MachineID, statement.Ed25519, crand.Reader))
+	d.identity = must(storage.PublicKey(must(agentDir.LoadEnrolment()).Identity))
 
 	d.files = map[string][]byte{}
 	check(fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && filepath.Dir(path) != storage.PolicyDir { // the enrolment has revision 1 too
-			d.files[path], err = os.ReadFile(spool.Path(path))
+			d.files[path], err = os.ReadFile(agentDir.Path(path))
 		}
 		return err
 	}))
 }
 
 // auditLog is the brokers' audit log, before and after any restore. A host does not read its events.
-var auditLog = sync.OnceValue(func() hosttest.Record {
-	log := hosttest.Record{Files: fstest.MapFS{}}
+var auditLog = sync.OnceValue(func() hosttest.AuditLog {
+	log := hosttest.AuditLog{Files: fstest.MapFS{}}
 	head, files, err := tiles.Grow(statement.LogHead{}, log.Source(), [][]byte{[]byte("event")})
 	check(err)
 	for _, f := range files {

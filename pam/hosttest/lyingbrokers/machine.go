@@ -47,7 +47,7 @@ type Reply struct {
 // Parts are what an Agent is made from.
 type Parts struct {
 	Ledger   *ledger.Ledger
-	Spool    *storage.Spool
+	AgentDir *storage.AgentDir
 	Reporter *report.Reporter
 	Units    *Systemd
 	Clock    clock.Clock
@@ -93,9 +93,9 @@ func newMachine(env *environment, newAgent func(Parts) (Agent, error), files map
 	m.systemd = &Systemd{machine: m, cgroup: env.cgroup.Child(name), units: map[broker.Stem]*unit{}}
 	check(m.systemd.cgroup.Make())
 	check(os.MkdirAll(filepath.Join(m.dir, "enforcing"), 0o700))
-	spool := m.spool()
+	agentDir := m.agentDir()
 	for path, data := range files {
-		check(os.WriteFile(spool.Path(path), data, 0o600))
+		check(os.WriteFile(agentDir.Path(path), data, 0o600))
 	}
 	return m
 }
@@ -133,24 +133,24 @@ func (m *machine) statePath(parts ...string) string {
 	return filepath.Join(m.dir, "host", filepath.Join(parts...))
 }
 
-func (m *machine) spool() *storage.Spool {
-	return must(storage.NewSpool(m.statePath(), discard, m.clock().Wall))
+func (m *machine) agentDir() *storage.AgentDir {
+	return must(storage.NewAgentDir(m.statePath(), discard, m.clock().Wall))
 }
 
 func (m *machine) keyFetcher() link.KeyFetcher { return link.KeyFetcher{Socket: m.dir + "/keyfetch"} }
 
 func (m *machine) startAgent() (err error) {
-	p := Parts{Spool: m.spool(), Units: m.systemd, Clock: m.clock(), Log: discard, Lookup: lookupUID,
+	p := Parts{AgentDir: m.agentDir(), Units: m.systemd, Clock: m.clock(), Log: discard, Lookup: lookupUID,
 		RunDir: m.runDir(), BootID: fmt.Sprint("boot-", m.boots), Getent: m.env.getent,
 		Exempt: func() []statement.Account { return m.exempt }}
-	p.Ledger, err = ledger.Open(ledger.Config{Spool: p.Spool, RunDir: p.RunDir, MachineID: hosttest.MachineID,
+	p.Ledger, err = ledger.Open(ledger.Config{AgentDir: p.AgentDir, RunDir: p.RunDir, MachineID: hosttest.MachineID,
 		EnforcingDir: filepath.Join(m.dir, "enforcing"), BootID: p.BootID, KeyFetcher: m.keyFetcher(), Limits: m.limits,
 		Clock: p.Clock, Random: rand.Reader, Log: discard})
 	if err != nil {
 		return err
 	}
 
-	p.Reporter = must(report.New(report.Config{Host: p.Ledger, Identity: p.Ledger.Enrolment().Identity, Spool: p.Spool,
+	p.Reporter = must(report.New(report.Config{Host: p.Ledger, Identity: p.Ledger.Enrolment().Identity, AgentDir: p.AgentDir,
 		Clock: p.Clock, Log: discard}))
 	agent, err := m.newAgent(p)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // setAside saves a chunk that the brokers will not accept, by appending it to a daily file. The file is named so that
-// Spool.DropOldAside eventually deletes it.
+// AgentDir.DropOldAside eventually deletes it.
 func (s *Sealer) setAside(encoded []byte) {
 	if err := s.appendAside(encoded); err != nil {
 		s.logRarely("cannot save a recording chunk that the brokers refused; it is lost", err)
@@ -19,7 +19,7 @@ func (s *Sealer) setAside(encoded []byte) {
 }
 
 func (s *Sealer) appendAside(encoded []byte) error {
-	prefix := s.c.Spool.Path(storage.AsideDir, piecesDir+".")
+	prefix := s.c.AgentDir.Path(storage.AsideDir, piecesDir+".")
 	paths, _ := filepath.Glob(prefix + "*") // the pattern is well formed
 	size := int64(len(encoded))
 	for _, path := range paths {

@@ -20,10 +20,10 @@ import (
 // maxPerPoll is how many bytes of one log are read between two ticks.
 const maxPerPoll = 4 << 20
 
-// EntryLogs registers the directories of the logs that sudo has started during a break-glass session. It is called
+// BreakglassLogs registers the directories of the logs that sudo has started during a break-glass session. It is called
 // repeatedly during the session, and finally with isOver. sudo cannot tell overlapping sessions apart, so a log that
 // two sessions list is recorded under both. Each session can then be played and verified by itself.
-func (s *Sealer) EntryLogs(entry uint64, dirs []string, isOver bool) {
+func (s *Sealer) BreakglassLogs(entry uint64, dirs []string, isOver bool) {
 	<-s.loaded
 	if s.broken.Load() != nil {
 		return
@@ -103,7 +103,7 @@ func (f *logFollower) poll() (more bool) {
 func (f *logFollower) follow(c *chain) (isOver bool) {
 	f.mu.Lock()
 	dir := c.Log
-	isEntryOver := len(c.Entries) == 0
+	isBreakglassOver := len(c.Entries) == 0
 	isUnwanted := f.endIfUnwanted(c)
 	f.mu.Unlock()
 	if isUnwanted {
@@ -114,7 +114,7 @@ func (f *logFollower) follow(c *chain) (isOver bool) {
 	if log == nil {
 		log = &followedLog{Reader: iolog.NewReader(dir)}
 		begin, err := log.Begin()
-		if err != nil && !isEntryOver && !log.Complete() && f.c.Clock.Boot()-c.since < recorderWait {
+		if err != nil && !isBreakglassOver && !log.Complete() && f.c.Clock.Boot()-c.since < recorderWait {
 			return false // sudo may still be writing log.json
 		}
 		f.logs[c] = log
@@ -134,7 +134,7 @@ func (f *logFollower) follow(c *chain) (isOver bool) {
 
 	var end recording.End
 	switch {
-	case err == nil, errors.Is(err, io.EOF) && !isComplete && !isEntryOver:
+	case err == nil, errors.Is(err, io.EOF) && !isComplete && !isBreakglassOver:
 		return false
 	case !errors.Is(err, io.EOF):
 		f.logRarely("cannot read the rest of sudo's log of a break-glass session", err)

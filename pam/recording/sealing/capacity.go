@@ -120,7 +120,7 @@ func (s *Sealer) checkCapacity(grant broker.GrantID, size int64, isSmall bool) e
 }
 
 func (s *Sealer) checkDisk(isSmall bool) error {
-	disk, err := s.c.Spool.Statfs()
+	disk, err := s.c.AgentDir.Statfs()
 	if err != nil {
 		return fmt.Errorf("cannot check the disk that holds the queue of recordings: %w", err)
 	}

@@ -46,14 +46,14 @@ func TestAFullDiskIsAGapAndRecordingGoesOn(t *testing.T) {
 			sender := h.sudo("alice").record("sh")
 			h.print(sender, "before")
 			h.step()
-			reserve := h.c.Spool.ReservedBytes()
+			reserve := h.c.AgentDir.ReservedBytes()
 			leave(free)
 			for range 2 {
 				h.print(sender, "12345")
 				h.step()
 			}
-			if err := h.CanRecord(); !errors.Is(err, errDiskFull) || h.c.Spool.ReservedBytes() != reserve || reserve < storage.MinReserve {
-				t.Errorf("CanRecord: %v; the reserve went from %d to %d", err, reserve, h.c.Spool.ReservedBytes())
+			if err := h.CanRecord(); !errors.Is(err, errDiskFull) || h.c.AgentDir.ReservedBytes() != reserve || reserve < storage.MinReserve {
+				t.Errorf("CanRecord: %v; the reserve went from %d to %d", err, reserve, h.c.AgentDir.ReservedBytes())
 			}
 			leave(8 << 20)
 			h.check(h.CanRecord())

@@ -154,10 +154,10 @@ func (o observers) SessionOpened(s system.Session) {
 // start starts an agent, and returns when it follows the broker.
 func (h *host) start() *host {
 	h.t.Helper()
-	files := h.Spool()
+	files := h.AgentDir()
 	clocks := h.Clock.Clock()
 	log := h.Log.Logger()
-	l := must(ledger.Open(ledger.Config{Spool: files, RunDir: h.runDir, EnforcingDir: filepath.Join(h.runDir, "..", "enforcing"),
+	l := must(ledger.Open(ledger.Config{AgentDir: files, RunDir: h.runDir, EnforcingDir: filepath.Join(h.runDir, "..", "enforcing"),
 		MachineID: hosttest.MachineID, BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader,
 		Log: log}))
 	own := clock.Clock{Wall: h.time.Wall, Boot: h.time.Boot, After: func(d time.Duration) <-chan time.Time {
@@ -170,13 +170,13 @@ func (h *host) start() *host {
 	if h.runs {
 		own = clocks
 	}
-	s := must(New(Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, BootID: h.BootID, Clock: own, Log: log,
+	s := must(New(Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, BootID: h.BootID, Clock: own, Log: log,
 		Socket: must(agent.Listen(h.socket("record"), -1, 0o666))}))
 	s.limits = h.limits
-	reporter := must(report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: clocks, Log: log}))
-	follower := follow.New(follow.Config{Ledger: l, Spool: files, Reports: reporter, Pieces: s, Uplink: uplinktest.Start(h.t),
+	reporter := must(report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, Clock: clocks, Log: log}))
+	follower := follow.New(follow.Config{Ledger: l, AgentDir: files, Reports: reporter, Pieces: s, Uplink: uplinktest.Start(h.t),
 		Broker: h.broker.Address(), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys, Clock: clocks, Log: log})
-	a := must(agent.New(h.t.Context(), agent.Config{Ledger: l, Spool: files, Observer: observers{reporter, s}, Recorder: s,
+	a := must(agent.New(h.t.Context(), agent.Config{Ledger: l, AgentDir: files, Observer: observers{reporter, s}, Recorder: s,
 		Connection: follower, Units: h.Units, Names: h.NameService(), Clock: clocks, Log: log, RunDir: h.runDir,
 		Tools:  sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"},
 		BootID: h.BootID, OwnProcs: must(agent.OwnProcs(h.Units.Trees)), Helper: hosttest.HelperUID,

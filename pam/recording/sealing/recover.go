@@ -18,10 +18,10 @@ func (s *Sealer) load() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := &s.journal
-	if !s.c.Spool.Has(piecesDir) {
+	if !s.c.AgentDir.Has(piecesDir) {
 		return nil
 	}
-	names, err := s.c.Spool.List(piecesDir)
+	names, err := s.c.AgentDir.List(piecesDir)
 	if err != nil {
 		return err
 	}

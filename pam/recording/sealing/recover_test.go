@@ -140,8 +140,8 @@ func TestPiecesOfAnEarlierEnrolmentStayOnTheHostAndShow(t *testing.T) {
 	h.print(sender, "waiting")
 	h.end(sender)
 	h.stop()
-	h.check(h.Spool().PutTime(storage.UnknownHostFile, 1))
-	must(h.Spool().Enrol(h.Deployment.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID,
+	h.check(h.AgentDir().PutTime(storage.UnknownHostFile, 1))
+	must(h.AgentDir().Enrol(h.Deployment.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID,
 		statement.Ed25519, rand.Reader))
 	h.broker.RefusePieces(nil)
 	h.start().settle()

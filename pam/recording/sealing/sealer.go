@@ -45,7 +45,7 @@ type Reports interface {
 type Config struct {
 	Host     Host
 	Identity crypto.Signer
-	Spool    *storage.Spool
+	AgentDir *storage.AgentDir
 	Socket   *net.UnixListener // for recorders; nil if it could not be made
 	BootID   string
 	Clock    clock.Clock
@@ -104,7 +104,7 @@ func New(c Config) (*Sealer, error) {
 	}
 	return &Sealer{c: c, limits: defaultLimits, signer: signer, identity: identity, logged: clock.NewThrottle(c.Clock),
 		loaded: make(chan struct{}), wake: clock.NewEvent(), newLogs: clock.NewEvent(), newReady: clock.NewEvent(),
-		sessions: sessions{byNumber: map[uint64]*session{}}, journal: journal{dir: c.Spool.Path(piecesDir)},
+		sessions: sessions{byNumber: map[uint64]*session{}}, journal: journal{dir: c.AgentDir.Path(piecesDir)},
 		chains: map[statement.RecordingID]*chain{}, bySource: map[string]*chain{}, withLeftovers: map[uint64]bool{}}, nil
 }
 

@@ -223,7 +223,7 @@ func TestAHostThatRecordsNothingSetsNoTimerAndWritesNothing(t *testing.T) {
 	})
 	sudo.BeginSession("postgres")
 	h.waitFor("the session is reported", func() bool { return h.reporter.Stats().Sessions == 1 })
-	h.EntryLogs(1, []string{writeLog(t, "ls")}, true)
+	h.BreakglassLogs(1, []string{writeLog(t, "ls")}, true)
 	h.check(h.CanRecord())
 	h.stop()
 	if _, err := os.Stat(h.journal.dir); !errors.Is(err, os.ErrNotExist) || h.timers.Load() > 0 || len(h.wake) > 0 {

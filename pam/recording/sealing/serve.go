@@ -27,12 +27,12 @@ var errTooMany = errors.New("the session has started too many recordings")
 
 // stream is the connection of one recorder.
 type stream struct {
-	conn    *net.UnixConn
-	in      *protocol.Receiver
-	session system.Session
-	entry   *session
-	process system.Process
-	news    clock.Event // there is something to tell the recorder
+	conn       *net.UnixConn
+	in         *protocol.Receiver
+	session    system.Session
+	breakglass *session
+	process    system.Process
+	news       clock.Event // there is something to tell the recorder
 
 	// Sealer.mu guards these.
 	chain   *chain // nil while the policy has recording turned off
@@ -92,9 +92,9 @@ func (s *Sealer) admit(conn *net.UnixConn) *stream {
 		}
 		e.streams++
 		s.streams.add(grant, 1)
-		st.entry = e
+		st.breakglass = e
 	})
-	if st.entry == nil {
+	if st.breakglass == nil {
 		s.wake.Set()
 		return nil
 	}
@@ -173,7 +173,7 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		if err != nil || !s.take(st, e) {
 			return
 		}
-		if delay := s.delay(st.entry.bytes, len(e.Data)+eventCost); delay > 0 {
+		if delay := s.delay(st.breakglass.bytes, len(e.Data)+eventCost); delay > 0 {
 			s.c.Clock.Sleep(ctx, delay)
 		}
 	}
@@ -287,7 +287,7 @@ func (s *Sealer) awaitAccount(ctx context.Context, st *stream) {
 		return
 	}
 	select {
-	case <-st.entry.opened:
+	case <-st.breakglass.opened:
 	case <-ctx.Done():
 	case <-s.c.Clock.After(pendingWait):
 	}

@@ -96,7 +96,7 @@ func TestAPieceThatIsRefusedForGoodIsAGapAndStaysOnTheHost(t *testing.T) {
 
 // textAside returns the output in the pieces that were set aside.
 func (h *host) textAside() (text string) {
-	for _, path := range must(filepath.Glob(h.c.Spool.Path(storage.AsideDir, "pieces.*"))) {
+	for _, path := range must(filepath.Glob(h.c.AgentDir.Path(storage.AsideDir, "pieces.*"))) {
 		for line := range bytes.Lines(must(os.ReadFile(path))) {
 			for _, e := range must(must(recording.ParsePiece(line)).Events(frank)) {
 				if e.Kind == recording.KindOutput {

@@ -21,7 +21,7 @@ func isRefusedEnrolment(err error) bool { return errors.Is(err, errEnrolment) &&
 
 // enrolOnce submits this host's enrolment if no broker has taken it yet.
 func (f *Follower) enrolOnce(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
-	if _, err := f.spool.Read(storage.EnrolledFile); err == nil {
+	if _, err := f.agentDir.Read(storage.EnrolledFile); err == nil {
 		return nil
 	}
 	if f.isInPool() {
@@ -39,7 +39,7 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 	}
 	e := f.ledger.Enrolment()
 	if f.isInPool() { // pim-hostd enrol --pool replaces the token while the agent runs
-		if e, err = f.spool.LoadEnrolment(); err != nil {
+		if e, err = f.agentDir.LoadEnrolment(); err != nil {
 			return err
 		}
 	}
@@ -59,7 +59,7 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 
 	f.log.Info("enrolled", "host", e.Host.Name)
 	f.saveHostKeys(reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch})
-	return f.spool.PutTime(storage.EnrolledFile, f.clock.Now())
+	return f.agentDir.PutTime(storage.EnrolledFile, f.clock.Now())
 }
 
 // enrolAgainPause is the pause after a refused enrolment, because each refusal stays in the audit log.
@@ -101,15 +101,15 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 
 	f.enrolAgainAt = now + enrolAgainPause
 	f.log.Error("THE BROKERS DO NOT KNOW THIS HOST", "hint", next,
-		"error", errors.Join(err, f.spool.PutTime(storage.UnknownHostFile, f.clock.Now())))
+		"error", errors.Join(err, f.agentDir.PutTime(storage.UnknownHostFile, f.clock.Now())))
 }
 
 // allowNewToken lets root enrol this host with a new token, because brokers refuse the present one.
 func (f *Follower) allowNewToken() {
-	if f.spool.Has(storage.UnknownHostFile) {
+	if f.agentDir.Has(storage.UnknownHostFile) {
 		return
 	}
-	if err := f.spool.PutTime(storage.UnknownHostFile, f.clock.Now()); err != nil {
+	if err := f.agentDir.PutTime(storage.UnknownHostFile, f.clock.Now()); err != nil {
 		f.log.Error("cannot save that the brokers refuse this host's enrolment; pim-hostd join will refuse a new join code", "error", err)
 	}
 }
@@ -118,7 +118,7 @@ func (f *Follower) allowNewToken() {
 func (f *Follower) noteKnownHost() {
 	f.enrolAgainAt = 0
 	f.warnings.clear(finding.HostUnknown)
-	if f.spool.Has(storage.UnknownHostFile) {
-		f.spool.Discard(storage.UnknownHostFile)
+	if f.agentDir.Has(storage.UnknownHostFile) {
+		f.agentDir.Discard(storage.UnknownHostFile)
 	}
 }

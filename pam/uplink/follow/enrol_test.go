@@ -25,16 +25,16 @@ func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
 		t.Errorf("the cure is %q", cure)
 	}
 	s.stop()
-	m.WriteSpoolFile([]byte("{}"), "enforce.json")
-	if _, err := m.Spool().Enrol(d.HostToken("db2", nil), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
+	m.WriteAgentFile([]byte("{}"), "enforce.json")
+	if _, err := m.AgentDir().Enrol(d.HostToken("db2", nil), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 		t.Fatal(err)
 	}
-	if !m.Spool().Has("enforce.json") || m.Spool().MayEnrolAgain() {
+	if !m.AgentDir().Has("enforce.json") || m.AgentDir().MayEnrolAgain() {
 		t.Error("enforce.json is gone, or the refusal counts for the new token too")
 	}
 	b.Refuse(statement.KindEnrolment, 0)
 	s = startFollower(m, b)
-	hosttest.WaitFor(t, "the new enrolment", func() bool { return s.spool.Has(storage.EnrolledFile) })
+	hosttest.WaitFor(t, "the new enrolment", func() bool { return s.agentDir.Has(storage.EnrolledFile) })
 	if s.ledger.Host().Name != "db2" {
 		t.Errorf("the host is %s", s.ledger.Host().Name)
 	}

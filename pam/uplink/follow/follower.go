@@ -43,7 +43,7 @@ type Reports interface {
 // Config holds a Follower's dependencies.
 type Config struct {
 	Ledger    *ledger.Ledger
-	Spool     *storage.Spool
+	AgentDir  *storage.AgentDir
 	Reports   Reports
 	Pieces    Pieces // may be nil
 	Uplink    link.Uplink
@@ -59,7 +59,7 @@ type Config struct {
 type Follower struct {
 	config     Config
 	ledger     *ledger.Ledger
-	spool      *storage.Spool
+	agentDir   *storage.AgentDir
 	clock      clock.Clock
 	log        *slog.Logger
 	throttle   *clock.Throttle
@@ -68,7 +68,7 @@ type Follower struct {
 	connection connection
 	warnings   warnings
 	providers  providers
-	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the spool, or reported
+	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the state directory, or reported
 	sentForm   sentForm                     // only the goroutine that sends reports uses it
 
 	shippers sync.WaitGroup
@@ -88,11 +88,11 @@ type Follower struct {
 
 // New makes a follower, which dials nothing before Run.
 func New(c Config) *Follower {
-	f := &Follower{config: c, ledger: c.Ledger, spool: c.Spool, clock: c.Clock, log: c.Log,
+	f := &Follower{config: c, ledger: c.Ledger, agentDir: c.AgentDir, clock: c.Clock, log: c.Log,
 		throttle: clock.NewThrottle(c.Clock), connected: clock.NewEvent(), shipping: make(chan struct{}, 1)}
 	f.providers.wake = clock.NewEvent()
 	f.providers.byName = map[statement.IssuerName]*provider{}
-	f.receiver = c.Ledger.NewReceiver(c.Reports, f.reportLostEntries)
+	f.receiver = c.Ledger.NewReceiver(c.Reports, f.reportLostBreakglass)
 	return f
 }
 
@@ -188,7 +188,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	}
 
 	proveCtx, cancelProve := context.WithTimeout(ctx, proveTimeout)
-	f.receiver.ProveNewRecord(client.AuditLogOnce(proveCtx))
+	f.receiver.ProveNewAuditLog(client.AuditLogOnce(proveCtx))
 	cancelProve()
 
 	frames, err := client.Watch(ctx, f.position, &f.states)

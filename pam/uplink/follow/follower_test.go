@@ -30,20 +30,20 @@ type testFollower struct {
 // newFollower returns a follower of the broker at an address, which does not run yet.
 func newFollower(m *hosttest.Machine, address string) *testFollower {
 	m.T.Helper()
-	files := m.Spool()
+	files := m.AgentDir()
 	clocks := m.Clock.Clock()
 	log := m.Log.Logger()
-	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: filepath.Join(m.Dir, "run"),
+	l, err := ledger.Open(ledger.Config{AgentDir: files, RunDir: filepath.Join(m.Dir, "run"),
 		EnforcingDir: filepath.Join(m.Dir, "enforcing"), MachineID: hosttest.MachineID, BootID: m.BootID,
 		Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader, Log: log})
 	if err != nil {
 		m.T.Fatal(err)
 	}
-	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: clocks, Log: log})
+	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: files, Clock: clocks, Log: log})
 	if err != nil {
 		m.T.Fatal(err)
 	}
-	f := &testFollower{Follower: New(Config{Ledger: l, Spool: files, Reports: reporter, Uplink: uplinktest.Start(m.T),
+	f := &testFollower{Follower: New(Config{Ledger: l, AgentDir: files, Reports: reporter, Uplink: uplinktest.Start(m.T),
 		Broker: address, MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys, Clock: clocks, Log: log})}
 	ctx, cancel := context.WithCancel(m.T.Context())
 	var running sync.WaitGroup

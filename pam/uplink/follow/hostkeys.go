@@ -36,7 +36,7 @@ func (f *Follower) watchHostKeys(ctx context.Context) {
 
 // reportNewHostKeys reports the keys that sshd uses, unless they were reported before.
 func (f *Follower) reportNewHostKeys(ctx context.Context) {
-	if !f.spool.Has(storage.EnrolledFile) || f.ledger.IsRemoved() {
+	if !f.agentDir.Has(storage.EnrolledFile) || f.ledger.IsRemoved() {
 		return
 	}
 
@@ -68,7 +68,7 @@ func (f *Follower) savedHostKeys() (last reportedKeys) {
 	if saved := f.hostKeys.Load(); saved != nil {
 		return *saved
 	}
-	if err := f.spool.ReadJSON(&last, storage.HostKeysFile); err != nil {
+	if err := f.agentDir.ReadJSON(&last, storage.HostKeysFile); err != nil {
 		return reportedKeys{}
 	}
 	f.hostKeys.CompareAndSwap(nil, &last)
@@ -77,7 +77,7 @@ func (f *Follower) savedHostKeys() (last reportedKeys) {
 
 func (f *Follower) saveHostKeys(keys reportedKeys) {
 	f.hostKeys.Store(&keys)
-	if err := f.spool.PutJSON(keys, storage.HostKeysFile); err != nil {
+	if err := f.agentDir.PutJSON(keys, storage.HostKeysFile); err != nil {
 		f.log.Error("cannot save which host keys were reported; they are reported again after a restart", "error", err)
 	}
 }

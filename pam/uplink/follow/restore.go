@@ -39,17 +39,17 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 	client.UnverifiedPolicies(ctx, chain.Ref().Revision, f.receiver.TakeStewardsPolicies)
 }
 
-// reportLostEntries reports again the break-glass and console sessions that the restored backup lacks. Their reviews
+// reportLostBreakglass reports again the break-glass and console sessions that the restored backup lacks. Their reviews
 // were lost too, so they appear as unreviewed in the restored audit log. The new reports are saved before the old ones
 // are removed. known is this host's epoch before the restore.
-func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
-	all, err := f.spool.ListSubmitted()
+func (f *Follower) reportLostBreakglass(restore statement.Restore, known uint64) {
+	all, err := f.agentDir.ListSubmitted()
 	var lost []storage.LogPosition
 	for _, at := range all {
 		if !mayBeLost(at, restore, known) {
 			continue
 		}
-		report, unread := f.spool.ReadSubmitted(at)
+		report, unread := f.agentDir.ReadSubmitted(at)
 		err = errors.Join(err, unread)
 		lost = append(lost, at)
 		if unread == nil {
@@ -59,7 +59,7 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 
 	f.config.Reports.Flush()
 	for _, at := range lost {
-		f.spool.DropSubmitted(at)
+		f.agentDir.DropSubmitted(at)
 	}
 	if err != nil {
 		f.log.Error("cannot resend all break-glass and console sessions that the restore lost", "error", err)

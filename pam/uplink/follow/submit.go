@@ -62,8 +62,8 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	}
 
 	hasFacts := report.WithFields().HasFields()
-	isEntry := report.What.Entry()
-	if hasFacts || isEntry {
+	isBreakglass := report.What.Entry()
+	if hasFacts || isBreakglass {
 		select {
 		case <-s.epochKnown:
 		case <-ctx.Done():
@@ -80,8 +80,8 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 		index, err = s.send(ctx, p)
 	}
 
-	if err == nil && isEntry {
-		if err := f.spool.PutSubmitted(storage.LogPosition{Epoch: epoch, Index: index}, p); err != nil {
+	if err == nil && isBreakglass {
+		if err := f.agentDir.PutSubmitted(storage.LogPosition{Epoch: epoch, Index: index}, p); err != nil {
 			f.log.Error("cannot save the report of a break-glass or console session; restoring the brokers from a "+
 				"backup may lose it", "error", err)
 		}

@@ -116,11 +116,11 @@ func TestAnAcceptedBreakGlassReportIsSavedWithoutFields(t *testing.T) {
 	if err := f.connect(t, 7).submit(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
-	all, err := f.spool.ListSubmitted()
+	all, err := f.agentDir.ListSubmitted()
 	if err != nil || len(all) != 1 {
 		t.Fatalf("saved %v (%v)", all, err)
 	}
-	if saved, err := f.spool.ReadSubmitted(all[0]); err != nil || saved.HasFields() || !b.Reports()[0].IsAhead() {
+	if saved, err := f.agentDir.ReadSubmitted(all[0]); err != nil || saved.HasFields() || !b.Reports()[0].IsAhead() {
 		t.Errorf("sent %+v, saved %+v (%v)", b.Reports()[0], saved, err)
 	}
 }

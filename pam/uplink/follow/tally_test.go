@@ -77,7 +77,7 @@ func TestATallyCountsReportsThatThisAgentDidNotSend(t *testing.T) {
 		hosttest.WaitFor(t, "the broker's answer", func() bool { return !earlier.config.Reports.HasWaiting() })
 		earlier.stop()
 		f := newFollower(m, b.Address())
-		f.spool.SkipSequence(lost)
+		f.agentDir.SkipSequence(lost)
 		f.start()
 		hosttest.WaitFor(t, "a tally", func() bool { return f.tally.Load() != nil })
 		identity, _ := statement.KeyOfPublic(f.ledger.Enrolment().Identity.Public())
@@ -95,7 +95,7 @@ func TestOnlyAPoolHostThatPowersOffReportsThat(t *testing.T) {
 		if c.isInPool {
 			m.Dir = t.TempDir()
 			token := pools.ByKey("app-1")
-			if _, err := m.Spool().Enrol(token.File(t), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
+			if _, err := m.AgentDir().Enrol(token.File(t), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -107,7 +107,7 @@ func TestACarryoverKeepsTheEventsThatItsStateNames(t *testing.T) {
 		for _, r := range state.Requests() {
 			named[r.Index] = true
 		}
-		for _, e := range state.Entries() {
+		for _, e := range state.BreakglassSessions() {
 			named[e.Index] = true
 		}
 		for index := range maps.Keys(named) {

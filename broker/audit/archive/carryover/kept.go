@@ -87,7 +87,7 @@ func slotsOfKeys(p statement.Proof) (slots []slot) {
 func neededBy(state *fsm.State) func(slot) bool {
 	reports := map[string]bool{}
 	reviews := map[broker.Stem]bool{}
-	for _, e := range state.Entries() {
+	for _, e := range state.BreakglassSessions() {
 		reports[indexName(e.Index)] = true
 	}
 	for _, a := range state.Asks() {

@@ -91,7 +91,7 @@ func (m *months) announce(name statement.HostName, at statement.Time, by, custod
 }
 
 func (m *months) beginSession(report statement.Report, row summary.Event) {
-	s := &session{index: row.Index, kind: summary.EntryKind(report), began: row.At}
+	s := &session{index: row.Index, kind: summary.BreakglassKind(report), began: row.At}
 	custodians := text.Join(slices.Sorted(slices.Values(row.Custodians)), ", ")
 	a := getOrAdd(m.hosts, report.Host).announced
 	isExpected := a != nil && a.sessions < alert.DrillSessions && a.drill.Custodians == custodians

@@ -141,7 +141,7 @@ func (s *site) startBroker(listener net.Listener) {
 	s.node = node
 	s.must(node.Ready(s.t.Context()))
 	b := brokerserver.New(brokerserver.Config{Cluster: node, CA: s.CA, Seeds: s.BrokerKey, Now: s.clock, Random: rand.Reader,
-		Log: silent, Record: func(string) ([]byte, error) { return nil, fs.ErrNotExist }})
+		Log: silent, AuditLog: func(string) ([]byte, error) { return nil, fs.ErrNotExist }})
 	s.stopBroker = s.background(func(ctx context.Context) {
 		var parts sync.WaitGroup
 		parts.Go(func() { front.Run(ctx) })

@@ -56,13 +56,13 @@ const (
 	StandingPrivilegesFile = "standing.json"    // the last report about privileges that exist without a grant
 	// the keys of sshd that the enrolment or a report last sent to brokers
 	HostKeysFile   = "host-keys.json"
-	EntriesFile    = "entries.json"  // which break-glass and console sessions brokers have acknowledged
+	BreakglassFile = "entries.json"  // which break-glass and console sessions brokers have acknowledged
 	BlockCountFile = "blocked-count" // how many keys are blocked, so that a lost list is noticed after a reboot
 )
 
-// Spool is the host's state directory. It is safe for concurrent use. Each write is atomic; a caller that needs several
+// AgentDir is the host's state directory. It is safe for concurrent use. Each write is atomic; a caller that needs several
 // writes to agree with its memory holds a lock of its own.
-type Spool struct {
+type AgentDir struct {
 	dir string
 	log *slog.Logger
 	now func() time.Time
@@ -84,8 +84,8 @@ type Spool struct {
 	known   known
 }
 
-// NewSpool creates the state directory dir and its subdirectories. It must be on a persistent disk.
-func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error) {
+// NewAgentDir creates the state directory dir and its subdirectories. It must be on a persistent disk.
+func NewAgentDir(dir string, log *slog.Logger, now func() time.Time) (*AgentDir, error) {
 	for _, sub := range []string{"", PolicyDir, historyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, forkDir, AsideDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return nil, fmt.Errorf("state directory: %w", err)
@@ -98,16 +98,16 @@ func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error
 	if err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
-	return &Spool{dir: dir, log: log, now: now}, nil
+	return &AgentDir{dir: dir, log: log, now: now}, nil
 }
 
 // Path returns the path of a file in the state directory.
-func (s *Spool) Path(parts ...string) string {
+func (s *AgentDir) Path(parts ...string) string {
 	return filepath.Join(append([]string{s.dir}, parts...)...)
 }
 
 // Put replaces a file, and returns once that is on disk. After TakeOver it never fails: see unsaved.go.
-func (s *Spool) Put(data []byte, parts ...string) error {
+func (s *AgentDir) Put(data []byte, parts ...string) error {
 	if s.unsaved.copyDir != "" {
 		s.keep(filepath.Join(parts...), change{data: data})
 		return nil
@@ -118,12 +118,12 @@ func (s *Spool) Put(data []byte, parts ...string) error {
 }
 
 // PutTime writes a file that holds one instant.
-func (s *Spool) PutTime(name string, t statement.Time) error {
+func (s *AgentDir) PutTime(name string, t statement.Time) error {
 	return s.Put([]byte(t.String()+"\n"), name)
 }
 
 // PutJSON writes a value as JSON.
-func (s *Spool) PutJSON(v any, parts ...string) error {
+func (s *AgentDir) PutJSON(v any, parts ...string) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("state file %s: %w", filepath.Join(parts...), err)
@@ -136,7 +136,7 @@ func (s *Spool) PutJSON(v any, parts ...string) error {
 
 // readTime reads a file that holds one time. It returns zero for a missing or damaged file, so the time that it held
 // is lost. After a hung read or a shortage, Load fails instead.
-func (s *Spool) readTime(name string) statement.Time {
+func (s *AgentDir) readTime(name string) statement.Time {
 	data, err := s.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0
@@ -153,14 +153,14 @@ func (s *Spool) readTime(name string) statement.Time {
 }
 
 // HasRef reports whether a file names exactly this revision.
-func (s *Spool) HasRef(name string, ref statement.PolicyRef) bool {
+func (s *AgentDir) HasRef(name string, ref statement.PolicyRef) bool {
 	var noted statement.PolicyRef
 	data, err := s.Read(name)
 	return err == nil && statement.DecodeStrict(data, &noted) == nil && noted == ref
 }
 
 // ReadNumber reads a file that holds one number; missing is 0.
-func (s *Spool) ReadNumber(name string) (uint64, error) {
+func (s *AgentDir) ReadNumber(name string) (uint64, error) {
 	data, err := s.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -176,12 +176,12 @@ func (s *Spool) ReadNumber(name string) (uint64, error) {
 }
 
 // PutNumber writes a file that holds one number.
-func (s *Spool) PutNumber(name string, n uint64) error {
+func (s *AgentDir) PutNumber(name string, n uint64) error {
 	return s.Put([]byte(strconv.FormatUint(n, 10)+"\n"), name)
 }
 
 // ReadProof reads a file that holds one signed message.
-func (s *Spool) ReadProof(parts ...string) (statement.Proof, error) {
+func (s *AgentDir) ReadProof(parts ...string) (statement.Proof, error) {
 	data, err := s.Read(parts...)
 	if err != nil {
 		return statement.Proof{}, err

@@ -20,20 +20,20 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// openSpool returns a spool that does not take a busy test machine for a hung disk.
-func openSpool(t testing.TB, dir string) *Spool {
+// openAgentDir returns a spool that does not take a busy test machine for a hung disk.
+func openAgentDir(t testing.TB, dir string) *AgentDir {
 	t.Helper()
-	s, err := NewSpool(dir, slog.New(slog.DiscardHandler), time.Now)
+	s, err := NewAgentDir(dir, slog.New(slog.DiscardHandler), time.Now)
 	must(t, err)
 	s.reads.Patience, s.writes.Patience = time.Minute, time.Minute
 	return s
 }
 
-// copySpool returns a copy of a spool in another directory.
-func copySpool(t testing.TB, s *Spool, dir string) *Spool {
+// copyAgentDir returns a copy of a spool in another directory.
+func copyAgentDir(t testing.TB, s *AgentDir, dir string) *AgentDir {
 	t.Helper()
 	must(t, os.CopyFS(dir, os.DirFS(s.dir)))
-	return openSpool(t, dir)
+	return openAgentDir(t, dir)
 }
 
 // occupy puts a directory in a file's place, so that the file cannot be read, written or removed.
@@ -46,7 +46,7 @@ func occupy(t testing.TB, path string) (repair func()) {
 func TestOnlyRootCanEnterTheStateDirectory(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.Chmod(dir, 0o777))
-	openSpool(t, dir)
+	openAgentDir(t, dir)
 	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("%v, %v", info, err)
 	}
@@ -54,13 +54,13 @@ func TestOnlyRootCanEnterTheStateDirectory(t *testing.T) {
 
 func TestSavedValuesAreReadBack(t *testing.T) {
 	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
-	if c := loadSpool(t, s); !c.NewestTimeRemoved || countSetAside(t, s) != 0 {
+	if c := loadAgentDir(t, s); !c.NewestTimeRemoved || countSetAside(t, s) != 0 {
 		t.Errorf("without the newest time: %+v", c)
 	}
 	at := brokertest.Now()
-	ref := loadSpool(t, s).Chain.Ref()
+	ref := loadAgentDir(t, s).Chain.Ref()
 	must(t, s.PutTime(NewestTimeFile, at), s.PutNumber(LogIndexFile, 7), s.PutJSON(ref, AppliedPolicyFile))
-	if c := loadSpool(t, s); c.NewestTime != at || c.NewestTimeRemoved {
+	if c := loadAgentDir(t, s); c.NewestTime != at || c.NewestTimeRemoved {
 		t.Errorf("the newest time is %s, removed %v", c.NewestTime, c.NewestTimeRemoved)
 	}
 	if n, err := s.ReadNumber(LogIndexFile); n != 7 || err != nil {
@@ -70,13 +70,13 @@ func TestSavedValuesAreReadBack(t *testing.T) {
 		t.Error("the applied revision is not told from another")
 	}
 
-	writeSpoolFile(t, s, []byte("damaged"), LogIndexFile)
-	writeSpoolFile(t, s, []byte("damaged"), NewestTimeFile)
-	writeSpoolFile(t, s, append(encode(t, ref), "damaged"...), AppliedPolicyFile)
+	writeAgentFile(t, s, []byte("damaged"), LogIndexFile)
+	writeAgentFile(t, s, []byte("damaged"), NewestTimeFile)
+	writeAgentFile(t, s, append(encode(t, ref), "damaged"...), AppliedPolicyFile)
 	if _, err := s.ReadNumber(LogIndexFile); err == nil || s.HasRef(AppliedPolicyFile, ref) {
 		t.Error("a damaged file was accepted")
 	}
-	if c := loadSpool(t, s); c.NewestTime != 0 || countSetAside(t, s) != 1 {
+	if c := loadAgentDir(t, s); c.NewestTime != 0 || countSetAside(t, s) != 1 {
 		t.Errorf("a damaged time is %s, and %d files were set aside", c.NewestTime, countSetAside(t, s))
 	}
 	if _, err := s.ReadProof("missing"); !errors.Is(err, fs.ErrNotExist) {
