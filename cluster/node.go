@@ -52,7 +52,7 @@ type Node struct {
 	hostsIndex   sharedQuestions // combines all hosts' streams into one caller of leaderIndex
 	reserve      *storage.Reserve
 	room         room
-	distrusted   map[statement.BrokerName]bool // brokers that fetch skips; only raft's goroutine uses this
+	distrusted   map[statement.BrokerName]bool // fetch skips these: they failed to send the leader's events; raft's goroutine only
 	closing      chan struct{}
 	handOverSoon signal        // tells watchLeadership to hand over
 	adopting     chan struct{} // a semaphore, held while a policy revision is being proposed

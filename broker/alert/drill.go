@@ -167,7 +167,7 @@ func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 }
 
 // findFalseDrills treats a drill's session as a real break-glass session if it lasts longer than DrillLife, or if the
-// host reports no drill result by then. Otherwise custodians could work on a host under the cover of an announcement.
+// host reports no drill result by then. Otherwise custodians could disguise real work on a host as an announced drill.
 func (d *Detector) findFalseDrills() {
 	for _, id := range sortedKeys(d.Logins) {
 		l := d.Logins[id]

@@ -13,8 +13,8 @@ import (
 )
 
 // Both ends pin each other's key in TLS, and a broker expects nothing before the handshake. So a load balancer works
-// only if it passes the bytes on unchanged. This file recognises the errors that other load balancers cause in a
-// client.
+// only if it passes the bytes on unchanged. This file recognises the errors that a client gets when a load
+// balancer does not.
 
 // PlainTCPHint is the next step after a handshakeError.
 const PlainTCPHint = "a proxy or load balancer in front of a broker must pass plain TCP, without the PROXY protocol or TLS " +

@@ -205,7 +205,8 @@ type Activity struct {
 type Unready struct {
 	Observing []statement.HostName `json:"observing"`
 	Findings  []statement.HostName `json:"findings"` // enforcing hosts that have findings
-	// Refusing lists the hosts that would refuse the grant. Callers older than rules 6 get them in Findings instead.
+	// Refusing lists the hosts that would refuse the grant. Clients that do not support rules version 6 get them in
+	// Findings instead.
 	Refusing []HostRefusal `json:"refusing,omitempty"`
 	// FailingDisks lists the hosts whose disk is full, read-only or hung. That does not make them refuse the grant.
 	FailingDisks []HostRefusal `json:"failing_disks,omitempty" since:"7"`

@@ -257,7 +257,7 @@ func authorBySignIn(chain policy.Chain, opened statement.Opened) (author, error)
 		}
 		by.signIn = then
 	}
-	if by.signIn.Listed { // trust the touch flags only of listed keys; software can fake them for others
+	if by.signIn.Listed { // software can fake touch flags, so trust them only for keys in the policy
 		by.signer = opened.Signers[0]
 	}
 	return by, nil

@@ -7,7 +7,7 @@ import "pim-ssh/broker/statement"
 type Residue struct {
 	Findings []string // made by Line
 	Cleared  string   // why the grant cannot have caused the findings; empty if it may have
-	Beside   string   // other grants that may have caused them
+	Beside   string   // other grants that may have caused the findings
 }
 
 // Items returns the findings as report items, dropping the least serious to stay within the limit most, which must be

@@ -15,7 +15,7 @@ import (
 // one.
 type Grant struct {
 	trust       Trust
-	proofs      []proof // the first is under the oldest revision; AsOpened may add another
+	proofs      []proof // the grant under the oldest revision that allows it; AsOpened may add the logged version
 	revisions   Revisions
 	continued   []broker.GrantID // the grant and its extensions
 	from, until statement.Time

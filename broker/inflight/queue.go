@@ -24,7 +24,8 @@ type keySlots struct {
 	callers int // number of callers that hold a slot or wait for one
 }
 
-// Take takes a slot of each share, and then one of All. In that order, a key that has used up its share delays nobody else.
+// Take takes a slot of each share, and then one of All. This order ensures that a key that has used up its share
+// waits without holding a slot of All, so it delays nobody else.
 // For each slot, wait must either send a value to the channel or give up with an error.
 // The caller must call release exactly once, even after an error.
 func (q *Queue[K]) Take(shares []Share[K], wait func(slots chan<- struct{}) error) (release func(), err error) {

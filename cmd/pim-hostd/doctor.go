@@ -32,9 +32,9 @@ type doctorOptions struct {
 	json        bool
 	enforcement bool // only doctor.CheckEnforcement, for the agent
 	rest        bool // all checks except doctor.CheckEnforcement
-	logins      bool // with enforcement: also check that logins would work, as rest does
-	noLogins    bool // with rest: skip the check of logins
-	noPackage   bool // with rest: skip verifying the package's files
+	logins      bool // with --holes: also check that logins would work, as --rest does
+	noLogins    bool // with --rest: do not check that logins would work
+	noPackage   bool // with --rest: skip verifying the package's files
 	trial       bool // only what enforce would refuse, for the agent
 	inputs      bool // only doctor.HashInputs, for the agent
 }

@@ -32,7 +32,8 @@ const (
 	acceptedClaimPause = 10 * time.Minute
 )
 
-// errAccountTaken is wrapped by each refusal of a claim. Other errors say only that it could not be checked.
+// errAccountTaken is wrapped by every error that refuses a user's claim to an account. Any other error means that the
+// claim could not be checked.
 var errAccountTaken = errors.New("the identity provider must supply the user's own account name")
 
 // claimCheck is the last check of a grant's claim.

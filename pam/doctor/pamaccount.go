@@ -19,8 +19,8 @@ import (
 // ErrPAMRefuses is the error of HostState.TryStack if the stack ran and refused.
 var ErrPAMRefuses = errors.New("PAM refuses")
 
-// judgingModules have no side effects, so doctor can safely run them. Other modules may: pam_exec runs a program, and
-// pam_faillock resets its count.
+// judgingModules have no side effects, so doctor can safely run them. Other modules may have some: pam_exec runs a
+// program, and pam_faillock resets its count.
 var judgingModules = []string{"pam_access.so", "pam_deny.so", "pam_ldap.so", "pam_listfile.so", "pam_localuser.so",
 	"pam_nologin.so", "pam_shells.so", "pam_sss.so", "pam_succeed_if.so", "pam_time.so", "pam_unix.so",
 	"pam_usertype.so", "pam_winbind.so"}

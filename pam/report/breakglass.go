@@ -257,7 +257,8 @@ func (w *breakglassWatcher) startReport(number uint64) (_ statement.Report, at s
 	if err := w.checkReport(report); err != nil { // the session's user is root and may have changed the file
 		return w.gapReport(number, "its file is not valid: "+err.Error()), 0
 	}
-	if report.At != e.at && report.What != statement.HostDrilled { // only its time identifies a drill
+	// A drill's report has no session name, so always return its time: nothing else identifies it.
+	if report.At != e.at && report.What != statement.HostDrilled {
 		return report, 0
 	}
 	return report, e.at

@@ -232,7 +232,7 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 		switch isEmpty := len(l.files) == 0; {
 		case o.urgentSaved.Load():
 			l, err = o.list()
-		case !isEmpty && l.files[0].isPlaceholder(): // its number has been used
+		case !isEmpty && l.files[0].isPlaceholder(): // this report was already sent, ahead of its turn
 			o.removeFile(l.files[0])
 			l.files = l.files[1:]
 			l.placeholders = l.placeholders - 1

@@ -39,7 +39,7 @@ const (
 	SumsFile               = "sums.json"        // reports past the daily budget, summed up
 	ContactFile            = "heard"            // when a broker last sent a valid heartbeat
 	NeedsListFile          = "needs-list"       // exists while a revocation may be lost, until a broker lists the active grants
-	SudoTakenFile          = "sudo-taken.json"  // what was taken from sudo's log and is not reported yet
+	SudoTakenFile          = "sudo-taken.json"  // entries taken from sudo's log but not reported yet
 	SudoBackupFile         = "sudo-backup.json" // the lines of sudo's log in /run that are not reported yet
 	NewestTimeFile         = "floor"            // the newest time that this host has seen
 	CertainTimeFile        = "certain"          // a time that has certainly passed, even if this host's clock is wrong

@@ -108,7 +108,9 @@ type listedAccess struct {
 	Holes      []verify.Remark   `json:"holes,omitempty"`    // gaps in hosts' reports, unless the folder has all reports
 	AllHosts   bool              `json:"all_hosts,omitzero"` // for a grant by label: hosts that never reported on it are included
 
-	LoggedUnder map[statement.Hash]uint64 `json:"logged_under,omitempty"` // as the auditor read it; see hostverify.Trust
+	// LoggedUnder maps the hash of an enrolment or removal to the revision in effect when it was logged, as the auditor
+	// read it from the audit log. See hostverify.Trust.
+	LoggedUnder map[statement.Hash]uint64 `json:"logged_under,omitempty"`
 }
 
 type listedRecording struct {

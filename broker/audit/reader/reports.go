@@ -21,7 +21,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// The codes of the reasons in answers that were not read from the audit log.
+// Reason codes for verdicts that are based on the reports that one broker returned, instead of on the audit log.
 const (
 	LogNotRead       verdict.Code = "log-not-read"      // one broker chose the reports, and could have left some out
 	ReportUnverified verdict.Code = "report-unverified" // a report is not signed by an enrolled host of the grant

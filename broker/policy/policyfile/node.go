@@ -172,7 +172,7 @@ func mapField[K comparable, V any](r *reader, name string, required bool, into *
 	}}
 }
 
-// oneOf reads a text, and reports it unless it is one of two or more words.
+// oneOf reads a string, and reports an error if it is not in words. The caller must pass at least two words.
 func oneOf[T ~string](r *reader, n ast.Node, what string, words ...T) T {
 	written, is := r.text(n, what)
 	if is && !slices.Contains(words, T(written)) {

@@ -92,7 +92,7 @@ func New(c Config) *Notifier {
 	return n
 }
 
-// Deliveries returns this broker's cursors.
+// Deliveries returns each destination's delivery progress, as this broker knows it.
 func (n *Notifier) Deliveries() api.Deliveries {
 	all := n.cursors.copy()
 	invalid := maps.Clone(n.invalid)

@@ -14,8 +14,8 @@ import (
 // cancelTimeout is how long brokers have to cancel a job's requests and grants.
 const cancelTimeout = 20 * time.Second
 
-// CancelOwnRequests cancels the requests and grants that were made with this connection's token from Job.SignIn, and
-// the resumed request, if any. It also deletes their keys.
+// CancelOwnRequests cancels the requests and grants of this CI job, and deletes their keys. It selects those that were
+// made with the token from Job.SignIn, plus the resumed request, if any.
 func CancelOwnRequests(ctx context.Context, c *cli.Connection, resumed broker.Stem) {
 	own, _ := c.LastSignIn()
 	isOwn := func(stem broker.Stem, s statement.SignIn) bool { return s == own.SignIn || stem == resumed }

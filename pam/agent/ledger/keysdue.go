@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// pam/uplink/follow reads these to decide when to fetch an identity provider's keys. They can only delay a fetch.
+// pam/uplink/follow calls the methods in this file to decide when to fetch an identity provider's keys. At worst, a
+// wrong answer delays a fetch.
 
 // KeysAge returns the age of an identity provider's cached keys, by whichever clock makes them older. It returns
 // KeysLife if no keys from the URL in the policy are cached.

@@ -63,7 +63,7 @@ func (s *Sealer) noteLogs(entry uint64, dirs []string, isOver bool) (paths []str
 	return paths
 }
 
-// logFollower reads the logs that are not sealed to their end. One goroutine uses it.
+// logFollower reads the session logs that are not completely sealed yet. It is not safe for concurrent use.
 type logFollower struct {
 	*Sealer
 	logs map[*chain]*followedLog

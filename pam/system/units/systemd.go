@@ -58,7 +58,7 @@ func CommandLines(ctx context.Context, name string) ([][]string, error) {
 	})
 }
 
-// SystemdRuns reports whether systemd is PID 1. It is not in most containers, or while an image is being built.
+// SystemdRuns reports whether systemd is PID 1. It returns false in most containers, and while an image is being built.
 func SystemdRuns() bool {
 	_, err := os.Stat("/run/systemd/system")
 	return err == nil
