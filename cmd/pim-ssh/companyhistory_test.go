@@ -253,7 +253,7 @@ func (h *history) restores() (lost []period) {
 func (h *companyHost) betweenReports(lost period) period {
 	gap := period{h.installed, h.removed}
 	for _, daily := range h.reported {
-		if daily.until.Before(lost.since) {
+		if daily.until.Add(time.Minute).Before(lost.since) { // the second daily report follows a moment later, and may be lost
 			gap.since = daily.since
 		}
 		if daily.since.After(lost.until) {

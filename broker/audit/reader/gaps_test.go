@@ -143,3 +143,20 @@ func TestAFilterByAccountDoesNotHideAnAlteredGrant(t *testing.T) {
 		t.Errorf("got %+v and error %v, want a failed verdict", got.Verdict, err)
 	}
 }
+
+func TestAGapAfterAnUrgentReportBeginsBeforeIt(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	h.pass(1)
+	q := summary.Question{Since: h.began, Until: h.Now + hour}
+	h.Now += 2 * hour
+	h.report("db1", 0, readinessReport(""))
+	h.report("db1", 1, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
+
+	got, err := h.answer(t, Selection{Question: q}, h.serveAll(t, h.Events))
+	if err != nil || reasonsOf(got.Verdict) != "reports-missing db1" {
+		t.Fatalf("got %+v and error %v, want a gap on db1", got.Verdict, err)
+	}
+	if from := got.Verdict.Reasons[0].From; from >= q.Until {
+		t.Errorf("the gap begins at %s, after the period that it makes incomplete", from)
+	}
+}

@@ -27,6 +27,7 @@ type machine struct {
 type progress struct {
 	last       statement.Report // the report with the highest sequence number
 	heard      statement.Time   // when last was logged
+	inOrder    statement.Time   // the time of the last report that cannot have overtaken others
 	hasTallies bool             // the agent's version is new enough to sign tallies
 	isClosed   bool             // it has sent an in-order report from after the period
 	isUnrooted bool             // the pass began too late to tell whether the period's first reports are missing
@@ -67,6 +68,9 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 
 	missed := r.Sequence - m.last.Sequence - 1
 	from := cmp.Or(m.last.At, m.enrolled)
+	if from >= p.end { // the last report may have overtaken reports from the period
+		from = m.inOrder
+	}
 	isLate := max(e.At, r.Created) >= p.since
 	if m.last.Sequence == 0 && m.enrolled < p.from && missed > 0 { // the previous report is from before the start of this pass
 		m.isUnrooted = isLate && !p.isLast
@@ -84,7 +88,10 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 		m.hasTallies = hoststate.SignsTallies(r.Version)
 	}
 	for _, one := range r.Each() {
-		m.isClosed = m.isClosed || (one.At >= p.end && hostverify.IsInTurn(one))
+		if hostverify.IsInTurn(one) {
+			m.inOrder = one.At
+			m.isClosed = m.isClosed || one.At >= p.end
+		}
 	}
 }
 
