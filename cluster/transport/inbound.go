@@ -195,7 +195,11 @@ func (r snapshotReader) Read(p []byte) (int, error) {
 
 // admit refuses a message that is malformed, names another sender, or was stamped ahead of most clocks.
 func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
-	if err := checkWellFormed(rpc.Command); err != nil {
+	err := checkWellFormed(rpc.Command)
+	if err == nil && !namesItsSender(id, rpc.Command) {
+		err = fmt.Errorf("it sent a %T in another broker's name", rpc.Command)
+	}
+	if err != nil {
 		t.admission.logRefused(SeatOf(id).Name, err)
 		rpc.Respond(nil, err)
 		from.Close()
@@ -203,10 +207,7 @@ func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
 	}
 
 	ahead, err := t.clocks.check(id, rpc.Command)
-	if !namesItsSender(id, rpc.Command) {
-		err = fmt.Errorf("it sent a %T in another broker's name", rpc.Command)
-		t.admission.logRefused(SeatOf(id).Name, err)
-	} else if err == nil && asksForVote(rpc.Command) && !t.admission.mayVote() {
+	if err == nil && asksForVote(rpc.Command) && !t.admission.mayVote() {
 		err = errNoVote
 	} else if ahead != 0 {
 		t.running.Go(func() { t.clocks.compare(t.ctx, id, ahead) })
