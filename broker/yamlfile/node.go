@@ -115,7 +115,7 @@ func KindOf(n ast.Node) string {
 // Shorten cuts text from a file to a length that fits in a message.
 func Shorten(s string) string {
 	if len(s) > 60 {
-		return s[:60] + "…"
+		return strings.ToValidUTF8(s[:60], "") + "…"
 	}
 	return s
 }

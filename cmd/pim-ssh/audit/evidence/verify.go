@@ -221,7 +221,7 @@ func playCommand(env *cli.Env) *cobra.Command {
 		Short:   "verify an evidence folder, and play or search its recordings",
 		Long:    "Works like pim-ssh audit play, but reads the recordings from the folder and needs no network.",
 		Example: "  " + playExample + "\n  pim-ssh audit evidence play INC-42 --deployment ID -i recordings.key --search 'DROP TABLE'",
-		Args:    cli.AtMostTwoArgs("FOLDER and GRANT", playExample),
+		Args:    cli.AtMostTwoArgs("argument", playExample),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cli.Usage(playExample, "evidence play requires a FOLDER")
