@@ -12,8 +12,9 @@ import (
 	"pim-ssh/packaging/testcache"
 )
 
-// clientReleases are the releases that have broker/client. testdata/job was written against the first of them.
-var clientReleases = releases[1:]
+// clientReleases are the releases of which every name in broker/client is promised: 0.2.0 to 0.5.0. A later name is
+// promised only if testdata/promised lists it. testdata/job was written against the first of these releases.
+var clientReleases = releases[1:5]
 
 // TestReleasedClientAPIBuilds compiles a file that spells every name of a released broker/client, and of the types
 // that its calls take and return. It compiles against that release too, so the file asks for nothing more.
@@ -26,6 +27,11 @@ func TestReleasedClientAPIBuilds(t *testing.T) {
 		defer building.Unlock()
 		goIn(t, moduleOf(t, program), "build", "-gcflags=-e", ".")
 	})
+}
+
+func TestPromisedNamesBuild(t *testing.T) {
+	must(t, testcache.Module())
+	goIn(t, top, "build", "./packaging/compat/testdata/promised")
 }
 
 // buildProgram builds a Go file against a release, and returns the result's path. It does so inside the release's module,
