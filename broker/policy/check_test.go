@@ -2,6 +2,7 @@ package policy
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -100,7 +101,7 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 		"sudo as every account": {changingRole("root", func(r *Role) {
 			r.Sudo = []SudoRule{{"ALL", []Command{All}}}
 		}), "roles.root.sudo.ALL"},
-		"version 8":    {func(d *Document) { d.V = 8 }, "v: is 8"},
+		"next version": {func(d *Document) { d.V = Version + 1 }, fmt.Sprint("v: is ", Version+1)},
 		"another kind": {func(d *Document) { d.Kind = statement.KindRequest }, "kind: is"},
 		"revision 0":   {func(d *Document) { d.Revision = 0 }, "revision: must be at least 1"},
 		"a first one with a parent": {func(d *Document) { d.Previous = strings.Repeat("ab", 32) },

@@ -22,9 +22,13 @@
 //
 //  1. role.go: add it to Role, with omitzero or omitempty, and give it a row in roleFields: the version that adds it,
 //     its check, and how to sort it. If Version is released, raise it first, with event.Rules (see RulesFor).
-//  2. policyfile/rolefields.go: give it a row, from which it is read, written, diffed and explained.
-//  3. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/fsm.
-//  4. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml, and describe it in policy.yaml(5).
-//
-// The tests of this package and of policyfile fail until steps 1, 2 and 4 are done.
+//  2. admin.go: if it is about hosts, refuse it in checkAdminRole. If not, allow it in
+//     TestAnAdminRoleRefusesEveryFieldAboutHosts.
+//  3. policyfile/rolefields.go: give it a row, from which it is read, written, diffed and explained.
+//  4. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/fsm. A new refusal needs a
+//     code in broker/refusal/codes.go.
+//  5. Add it to the model in broker/brokertest/model, or say in its fields_test.go why the model ignores it.
+//  6. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml. Then run
+//     "go test ./broker/policy/policyfile -update", which rewrites every_field.json.
+//  7. Describe it in policy.yaml(5), and a new version in upgrading.md.
 package policy

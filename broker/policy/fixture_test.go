@@ -113,7 +113,7 @@ var onlyDB1 = &Selector{Names: []statement.HostName{"db1"}}
 // withEveryField has roles that set every field of versions 2 to 7.
 func withEveryField() Document {
 	d := example()
-	d.V = 7
+	d.V = Version
 	changeRole(&d, "root", func(r *Role) {
 		r.ExpectChanges = true
 		r.Dated = []Eligibility{{Who: "approvers", Until: christmas},

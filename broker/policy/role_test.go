@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -130,5 +131,26 @@ func eachList(v reflect.Value, path string, visit func(string, reflect.Value)) {
 			eachList(v.Index(i), path, visit)
 		}
 	default:
+	}
+}
+
+func TestAnAdminRoleRefusesEveryFieldAboutHosts(t *testing.T) {
+	// RootEquivalent and SudoFrom are about hosts, but their own checks require fields that an admin role refuses.
+	allowed := strings.Fields(`Eligible Approvals Longest Default Pending Dated Active And Fallback Factors ReasonLeast
+		ApproverReason Ticket Budget Emergency PlainKey Hours Networks Hook OnAlert Review Trusts SignIn Passkeys Admin
+		Description RootEquivalent SudoFrom`)
+	for _, role := range withEveryField().Roles {
+		for field, value := range reflect.ValueOf(role).Fields() {
+			if value.IsZero() || slices.Contains(allowed, field.Name) {
+				continue
+			}
+
+			admin := Role{Admin: statement.Auditor}
+			reflect.ValueOf(&admin).Elem().FieldByName(field.Name).Set(value)
+			doc := Document{V: Version, Roles: map[statement.RoleName]Role{"r": admin}}
+			if !strings.Contains(doc.CheckRules().Error(), "an admin role gives nothing on hosts") {
+				t.Errorf("an admin role accepts Role.%s: refuse it in checkAdminRole, or allow it in this test", field.Name)
+			}
+		}
 	}
 }
