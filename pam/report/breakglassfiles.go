@@ -150,9 +150,10 @@ func custodianItem(text string) (string, error) {
 func (f BreakglassFiles) last() (last uint64, counted bool) {
 	for _, dir := range []string{f.Dir, f.Spare} {
 		if text, err := os.ReadFile(filepath.Join(dir, "last")); err == nil {
-			n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
-			last = max(last, n)
-			counted = counted || err == nil
+			if n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63); err == nil {
+				last = max(last, n)
+				counted = true
+			}
 		}
 		names, _ := filepath.Glob(filepath.Join(dir, "[1-9]*")) // the pattern is well formed
 		for _, name := range names {
