@@ -65,7 +65,7 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 			"stewards and operators who have no security key in the policy: %s", cli.List(others))
 	}
 
-	file, err := readSource(sourcePath(c.Env, flags.Path))
+	file, err := sourceToEdit(c, flags)
 	if err != nil {
 		return Outcome{}, err
 	}
