@@ -45,8 +45,10 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 			m.log.Len(), storage.ErrDamaged)
 	}
 
-	folded, err := m.copyState()                        // a copy, because raft may still deliver the commands
-	if err := errors.Join(err, m.flush()); err != nil { // the event log must reach as far as the copy
+	// Work on a copy of the state, because raft may still deliver the commands behind these events.
+	folded, err := m.copyState()
+	// Flush, so that the event log holds every event that the copied state has applied.
+	if err := errors.Join(err, m.flush()); err != nil {
 		return err
 	}
 
@@ -166,7 +168,8 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 			n.log.Error("another broker sent ALTERED events; no more events will be fetched from it", "broker", from, "from", index,
 				"leader", leader)
 		}
-		if errors.Is(err, carryover.ErrArchived) && from != leader { // this broker has dropped more than the leader
+		// That peer has already dropped events that the leader still has. This is no reason to distrust it.
+		if errors.Is(err, carryover.ErrArchived) && from != leader {
 			continue
 		}
 		n.distrusted[from] = true

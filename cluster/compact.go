@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// compactEvery is how often a node looks for full bundles to seal.
+// compactEvery is how often a node looks for full bundles of events to compress into sealed files.
 const compactEvery = time.Second
 
 // compactEvents seals full bundles of events into compressed files until the node closes. This also migrates the data
@@ -58,7 +58,8 @@ func (n *Node) prepareCompaction(ctx context.Context) bool {
 	}
 
 	err := await(ctx, n.raft.Snapshot())
-	return err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) // nothing new: the state is already in a snapshot
+	// ErrNothingNewToSnapshot means that the state is already in a snapshot.
+	return err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot)
 }
 
 // compact runs compaction steps until none is left or one fails.

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	contactEvery = 1 * time.Second // how often members that were never met, or that refused, are dialled
-	askWhyEvery  = 5               // a non-member asks the others why it is refused once in this many rounds
+	contactEvery = 1 * time.Second // how often to dial members that this broker has never reached, or that refused it
+	askWhyEvery  = 5               // Once in this many rounds, a broker that is not a member asks the others why they refuse it.
 )
 
 // contactMembers dials each member until it has learned that member's disk ID, because only a broker that knew the old
@@ -34,7 +34,8 @@ func (n *Node) contactMembers() {
 		refusals := n.Refusals()
 		for _, seat := range seats {
 			isUnknown := seat.Disk == "" && !n.admission.HasMet(seat.Name)
-			// Followers do not otherwise dial each other, so a refusal would outlast its cause and show as a broken link.
+			// Dial brokers that refused us again. Followers do not otherwise dial each other, so an old refusal would
+			// keep showing as a broken link.
 			_, hasRefused := refusals[seat.Name]
 			if member && (isUnknown || hasRefused) {
 				n.contact(seat.Name)

@@ -49,8 +49,8 @@ type dropper struct {
 	untrue  map[uint64]error     // signed archive messages that do not match our events, by event index
 	built   *carryover.Carryover // archive snapshot from a failed attempt, kept for the retry
 
-	// These are shared with freeFullDisk.
-	spare     atomic.Int64  // bytes that are set aside
+	// The fields below are shared with the freeFullDisk goroutine.
+	spare     atomic.Int64  // bytes of disk space reserved for the next drop
 	replacing chan struct{} // a semaphore that replaceEvents holds
 }
 
@@ -75,7 +75,8 @@ func (n *Node) DropArchived(ctx context.Context, readers Readers) {
 	}
 }
 
-// WhyNotDropped returns why this broker holds events that are archived; "" if it holds none, or is about to drop them.
+// WhyNotDropped returns why this broker still holds archived events. It returns "" if there are none, or if they are
+// about to be dropped.
 func (n *Node) WhyNotDropped() string {
 	why, _ := n.notDropped.Load().(string)
 	return why
@@ -92,7 +93,7 @@ func (d *dropper) note(err error) {
 	d.notDropped.Store(why)
 }
 
-// dropDue drops the events of the largest archive that nothing blocks. The error says why archived events remain.
+// dropDue drops as many archived events as it can. The error says why some archived events remain.
 func (d *dropper) dropDue(ctx context.Context) (left error) {
 	var due []fsm.Archived
 	var spare int64
@@ -104,9 +105,8 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 	}
 
 	first := d.First()
-	// A broker that stored another broker's archive snapshot may have received the later events through the raft log
-	// instead of a raft snapshot. Its own raft snapshot is then too old for anyone to start from, together with that
-	// archive snapshot.
+	// Take a new raft snapshot if ours is too old to be used with our archive snapshot. That can happen when the
+	// archive snapshot came from another broker and the later events arrived through the raft log.
 	needsSnapshot := first > 0 && len(due) > 0 && d.machine.snapshotted.Load() <= due[len(due)-1].Index
 
 	due = slices.DeleteFunc(due, func(a fsm.Archived) bool { return a.Body().Size <= first })
@@ -132,7 +132,7 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 	return left
 }
 
-// spareFor returns how much space a drop needs; none if the policy has no archive.
+// spareFor returns the disk space needed to drop archived events, or 0 if the policy has no archive.
 func spareFor(state *fsm.State) int64 {
 	if state.Index() == 0 || state.Chain().Current().Archive == nil {
 		return 0
@@ -140,7 +140,7 @@ func spareFor(state *fsm.State) int64 {
 	return int64(spareBase+spareEach*state.Size()) + 4*state.Chain().Size()
 }
 
-// setAside keeps space for the next drop, so that a full disk can be freed.
+// setAside reserves disk space so that archived events can be dropped even when the disk is full.
 func (d *dropper) setAside(bytes int64) {
 	if bytes > 0 {
 		bytes += d.readers.Bytes()

@@ -16,7 +16,7 @@ import (
 // A follower whose disk is full cannot store the entry that would let it drop archived events. It gets the operator's
 // statement from the leader instead, and checks it against its own policy, clock and events.
 
-// releaseWait is how long the readers may take to recover once they can write again.
+// releaseWait is how long to retry dropping events while the Readers recover from a full disk.
 const releaseWait = 30 * time.Second
 
 // leadersArchive is the leader's archive snapshot, with the operator's verified message that authorises it.
@@ -27,7 +27,7 @@ type leadersArchive struct {
 
 // freeFullDisk makes one attempt to drop archived events each time a failed write asks for space, until ctx ends.
 func (d *dropper) freeFullDisk(ctx context.Context) {
-	var known leadersArchive // a large download, so it is kept between failed attempts
+	var known leadersArchive // The leader's archive snapshot is a large download, so keep it between failed attempts.
 	for {
 		select {
 		case attempted := <-d.machine.full.requests:
@@ -71,7 +71,8 @@ func (d *dropper) fetchNewerArchive(ctx context.Context, leader statement.Broker
 		return err
 	}
 
-	if _, err := d.askStatus(ctx, leader); err != nil { // the operator may have signed under a newer revision
+	// Learn the leader's policy revisions first, because the operator may have signed under a newer revision than ours.
+	if _, err := d.askStatus(ctx, leader); err != nil {
 		return err
 	}
 

@@ -19,8 +19,10 @@ const (
 
 // fullDisk connects the writes that fail for lack of space with freeFullDisk.
 type fullDisk struct {
-	requests  chan chan struct{} // each is closed after one attempt to free space
-	isFreeing atomic.Bool        // set while a drop uses the spare space, which the leader's data must not fill
+	requests chan chan struct{} // requests to free space; each inner channel is closed after one attempt
+	// isFreeing is set while archived events are being dropped. It stops data from the leader from filling the spare
+	// space.
+	isFreeing atomic.Bool
 }
 
 var errFreeing = &fs.PathError{Op: "write", Path: storage.SpareFile, Err: syscall.ENOSPC}

@@ -41,7 +41,7 @@ type incomingSink struct {
 	index, term uint64 // the newest raft entry that the snapshot covers
 	own         bool   // this broker took the snapshot itself, so it already has the events
 	state       bytes.Buffer
-	unflushed   int // bytes
+	unflushed   int // bytes written since the last flush
 }
 
 // Write writes some of the state.

@@ -236,10 +236,10 @@ func (n *Node) transferLeadership(to transport.Seat) raft.Future {
 	return resigned{}
 }
 
-// resigned is the outcome of a resignation, which cannot fail.
+// resigned is the raft.Future for a leader that steps down, which cannot fail.
 type resigned struct{}
 
-// Error is nil.
+// Error always returns nil.
 func (resigned) Error() error { return nil }
 
 // successor returns the first other voter that answers and has nearly all events. raft itself would choose by the

@@ -23,7 +23,8 @@ func forEntrySize(config raft.ReloadableConfig, log raft.LogStore) raft.Reloadab
 	bytes := 0
 	for i := range uint64(entrySamples) {
 		var entry raft.Log
-		if log.GetLog(last-i*((last-first)/entrySamples), &entry) == nil { // raft may be cutting the log
+		// Skip unreadable entries, because raft may be truncating the log.
+		if log.GetLog(last-i*((last-first)/entrySamples), &entry) == nil {
 			bytes += len(entry.Data)
 		}
 	}
@@ -34,7 +35,7 @@ func forEntrySize(config raft.ReloadableConfig, log raft.LogStore) raft.Reloadab
 	return config
 }
 
-// deleteStep is how many old entries one transaction deletes. New entries wait for it.
+// deleteStep is how many old raft entries one transaction deletes. New entries must wait for that transaction.
 const deleteStep = 1024
 
 // steppedLog is a log store that deletes old entries without holding up new ones.

@@ -30,17 +30,18 @@ type machine struct {
 	seams Seams
 	full  fullDisk
 
-	snapshotted atomic.Uint64 // how many events the state has in the snapshot that was last stored or read
+	snapshotted atomic.Uint64 // number of events covered by the last snapshot stored or read
 
-	appending       sync.Mutex // events.db has one writer at a time
-	folded, awaited signal     // wake storeEvents when there are new events, and when a caller waits for them
+	appending sync.Mutex // events.db has one writer at a time
+	// Both signals wake storeEvents: "folded" when there are new events, "awaited" when a caller is waiting for them.
+	folded, awaited signal
 
 	mu             sync.RWMutex // guards the fields below
 	state          *fsm.State
 	stored         uint64        // how many of the state's events are in events.db
 	unstored       [][]byte      // the state's events that are not in events.db yet
 	changed        chan struct{} // closed and replaced when the log grows
-	lastApplied    uint64        // the latest raft entry that was applied; 0 until one is
+	lastApplied    uint64        // index of the last raft entry applied, or 0
 	moved          chan struct{} // closed and replaced when lastApplied or stored changes
 	cause          error         // why the machine stopped
 	failed         chan struct{}

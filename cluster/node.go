@@ -34,34 +34,36 @@ type Config struct {
 
 // Node is one member of the cluster. It is safe for concurrent use.
 type Node struct {
-	name         statement.BrokerName
-	id           raft.ServerID
-	founding     storage.Founding
-	machine      *machine
-	raft         *raft.Raft
-	policies     *knownPolicies
-	entries      raft.LogStore
-	admission    *transport.Admission
-	transport    *transport.Transport
-	clocks       *transport.Clocks
-	peers        transport.Peers // nil for a broker without peers
-	now          func() statement.Time
-	seams        Seams
-	log          *slog.Logger
-	leaderIndex  sharedQuestions
-	hostsIndex   sharedQuestions // combines all hosts' streams into one caller of leaderIndex
-	reserve      *storage.Reserve
-	room         room
-	distrusted   map[statement.BrokerName]bool // fetch skips these: they failed to send the leader's events; raft's goroutine only
+	name        statement.BrokerName
+	id          raft.ServerID
+	founding    storage.Founding
+	machine     *machine
+	raft        *raft.Raft
+	policies    *knownPolicies
+	entries     raft.LogStore
+	admission   *transport.Admission
+	transport   *transport.Transport
+	clocks      *transport.Clocks
+	peers       transport.Peers // nil for a broker without peers
+	now         func() statement.Time
+	seams       Seams
+	log         *slog.Logger
+	leaderIndex sharedQuestions
+	hostsIndex  sharedQuestions // combines all hosts' streams into one caller of leaderIndex
+	reserve     *storage.Reserve
+	room        room
+	// Distrusted holds the brokers that failed to send the leader's events, which fetch then skips. Only raft's
+	// goroutine uses it.
+	distrusted   map[statement.BrokerName]bool
 	closing      chan struct{}
-	handOverSoon signal        // tells watchLeadership to hand over
+	handOverSoon signal        // tells watchLeadership to transfer leadership
 	adopting     chan struct{} // a semaphore, held while a policy revision is being proposed
 	announcement *time.Timer   // calls announceCommit; each commit of a proposal restarts it
 	background   sync.WaitGroup
-	closers      []func() error // in the order to close
+	closers      []func() error // called in this order by Close
 
 	carryoverProof carryoverProof
-	notDropped     atomic.Value // a string: see WhyNotDropped
+	notDropped     atomic.Value // the string that WhyNotDropped returns
 
 	expected     atomic.Uint64 // the raft entry that this node last tried to commit
 	transferTerm atomic.Uint64 // the term in which raft was last asked to transfer leadership
@@ -73,7 +75,7 @@ type Node struct {
 	mu sync.Mutex // guards the fields below
 	// barrierTerm is the term in which this node, as leader, finished applying all entries of earlier terms, or 0.
 	barrierTerm      uint64
-	barrierIndex     uint64    // raft's last index before that term's barrier
+	barrierIndex     uint64    // raft's last index before the Barrier call in barrierTerm
 	noHandOverBefore time.Time // earliest time of the next leadership transfer because of the clock
 }
 

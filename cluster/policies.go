@@ -28,15 +28,15 @@ const policiesScan = 4096
 // its log, and those that other brokers sent. Each is verified by the stewards' signatures. They list the brokers' keys
 // and addresses, so they are needed at startup, because a broker refuses a leader whose key it does not know.
 type knownPolicies struct {
-	store raft.StableStore // with checksums
+	store raft.StableStore // stores each value with a checksum
 
 	mu      sync.Mutex // guards chain
 	chain   policy.Chain
 	scanned uint64 // how many events were searched for policies; used only at startup and by watchLeadership
 }
 
-// openPolicies reads the policies in the newest snapshot, which raft has restored by now, the stored ones, and those
-// that later events adopted. The time it takes does not depend on how many events there are.
+// openPolicies loads the known policy revisions from three places: the raft snapshot that was just restored, raft.db,
+// and any later events. Its running time does not depend on the number of events.
 func (n *Node) openPolicies() error {
 	err := n.machine.read(func(state *fsm.State) {
 		n.policies.scanned = state.Index()
@@ -68,7 +68,9 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 		p.scanned = max(p.scanned, binary.BigEndian.Uint64(data))
 	}
 
-	if p.scanned < log.First() { // this broker was stopped while it caught up
+	// Unscanned events were dropped, because this broker stopped while catching up. Read their policies from the
+	// archive snapshot.
+	if p.scanned < log.First() {
 		c, err := log.Carryover()
 		if err != nil {
 			return err
@@ -100,11 +102,12 @@ func (p *knownPolicies) learnFromEvent(leaf []byte) {
 	}
 	e, err := event.Decode(leaf)
 	if adopted, is := e.(*event.PolicyAdopted); err == nil && is {
-		_ = p.learn([]statement.Proof{adopted.Proof}) // a revision that does not extend the chain was never in force
+		// Ignore the error: a revision that does not extend the chain was never in force.
+		_ = p.learn([]statement.Proof{adopted.Proof})
 	}
 }
 
-// newest returns the whole chain.
+// newest returns all known policy revisions.
 func (p *knownPolicies) newest() policy.Chain {
 	p.mu.Lock()
 	defer p.mu.Unlock()

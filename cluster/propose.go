@@ -36,7 +36,7 @@ func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, e
 	return n.propose(ctx, command, n.ReadLinearizableAsLeader)
 }
 
-// propose implements Propose. It calls look when it needs up-to-date state to preview the command.
+// propose implements Propose. The look callback supplies up-to-date state for previewing the command.
 func (n *Node) propose(ctx context.Context, command fsm.Command,
 	look func(context.Context, func(*fsm.State)) error) (fsm.Outcome, error) {
 	command.At = n.now()
@@ -73,14 +73,16 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 		return fsm.Outcome{}, err
 	}
 
-	// Rules before 9 would stop granting if the revision that lost a race reached the log.
+	// Keep a policy revision that lost a race out of the log. Before rules version 9, logging it would stop all new
+	// grants.
 	if !changes || errors.Is(idle.err, fsm.ErrLostRace) {
 		return idle.outcome, idle.err
 	}
 	if err := n.checkRoom(urgency); err != nil {
 		return fsm.Outcome{}, err
 	}
-	// The reserve is not spent on refusals. But a wrong TOTP code must count, or codes could be guessed without limit.
+	// Do not spend reserved disk space on logging refusals. Wrong TOTP codes are the exception, or codes could be
+	// guessed without limit.
 	if idle.err != nil && n.Low() && broker.ReasonOf(idle.err).Code != "code-wrong" {
 		return idle.outcome, idle.err
 	}

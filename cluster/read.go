@@ -71,7 +71,7 @@ func (n *Node) readIfLeading(fn func(*fsm.State)) (called bool) {
 	caughtUp := n.barrierTerm == n.raft.CurrentTerm()
 	n.mu.Unlock()
 	if caughtUp && n.raft.State() == raft.Leader {
-		_ = n.machine.read(func(state *fsm.State) { // on an error, called stays false
+		_ = n.machine.read(func(state *fsm.State) { // If the read fails, the function returns false.
 			called = n.isFounded(state)
 			if called {
 				fn(state)

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// wokenAtOnce is how many readers one answer puts ahead of other work in Go's run queue. Raft waits in the same queue,
-// and behind a thousand readers it would miss its heartbeats.
+// wokenAtOnce is how many waiting readers are woken before yielding to the Go scheduler. With a thousand readers ahead
+// of it in the run queue, raft would miss its heartbeats.
 const wokenAtOnce = 32
 
 // sharedQuestions lets many readers share one question to the leader. Each reader gets the answer to a question that
@@ -15,12 +15,12 @@ const wokenAtOnce = 32
 type sharedQuestions struct {
 	ask func(context.Context) (uint64, error)
 
-	mu    sync.Mutex // guards next and asked
+	mu    sync.Mutex // guards the fields below
 	next  *question  // the question that new readers join; nil if none is waiting
-	asked bool       // run is active, and will pick up next
+	asked bool       // true while the run goroutine is active
 }
 
-// question is one question and its answer.
+// question is one request for the leader's event count, and its answer.
 type question struct {
 	done  chan struct{} // unbuffered; a receive succeeds only after index and err are set
 	index uint64
@@ -47,7 +47,7 @@ func (r *sharedQuestions) wait(ctx context.Context) (uint64, error) {
 	}
 }
 
-// run asks until nobody waits.
+// run keeps asking the leader until no reader is waiting.
 func (r *sharedQuestions) run() {
 	for {
 		r.mu.Lock()
@@ -73,7 +73,7 @@ func (q *question) wakeReaders() {
 			select {
 			case q.done <- struct{}{}:
 			default:
-				close(q.done) // for readers that have not blocked yet
+				close(q.done) // Closing the channel releases readers that have not started to wait yet.
 				return
 			}
 		}

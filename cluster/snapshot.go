@@ -15,7 +15,7 @@ import (
 
 // Snapshot freezes the state. Raft then calls Persist on another goroutine, while commands are applied.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
-	if err := m.flush(); err != nil { // raft drops the commands that a snapshot covers
+	if err := m.flush(); err != nil { // Store all events first, because raft deletes the commands that a snapshot covers.
 		return nil, err
 	}
 	return frozenState{m, m.state.Freeze(), m.state.Index()}, nil
@@ -41,7 +41,7 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 		return err
 	}
 
-	state.Digest() // the first digest hashes every host; a Tick must not have to wait for that
+	state.Digest() // Compute the first digest now. It hashes every host, which would otherwise delay a Tick command.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state = state

@@ -11,7 +11,7 @@ const (
 	stallEvery   = 1 * time.Second  // how often the leader checks for a stall
 )
 
-// progress is how far raft has come.
+// progress is raft's current term and commit index.
 type progress struct{ term, commit uint64 }
 
 // expectCommit notes that raft is about to get an entry. Raft's own last index does not show an entry that it refuses,

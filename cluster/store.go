@@ -11,12 +11,12 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// Events go to events.db in batches, after the fold. Raft's log already has their commands on a majority of the disks,
-// and recreates them after a crash, so answers, reads and streams do not wait for the batch. Snapshots, checkpoints and
-// sums do wait, because the next start compares them with events.db.
+// Events are written to events.db in batches, after they are applied to the state. Responses, reads and streams need
+// not wait for the write, because the raft log can recreate the events after a crash. Snapshots, checkpoints and
+// checksums do wait, because the next start compares them with events.db.
 const (
 	storeDelay  = 100 * time.Millisecond // how long a batch grows while nobody waits for it
-	maxUnstored = 4096                   // beyond this, Apply waits
+	maxUnstored = 4096                   // Apply blocks while more events than this are unwritten
 )
 
 // signal wakes one goroutine, now or when it next waits.
@@ -35,13 +35,14 @@ func (s signal) set() {
 var batchedKinds = []fsm.CommandKind{fsm.FileRequest, fsm.FileDecision, fsm.IssueCertificate, fsm.EndAccess,
 	fsm.EnrolHost, fsm.ReportHost}
 
-// fold applies the events of a command to the state and passes their leaves to storeEvents.
+// fold applies a command's events to the state, and queues their encoded form for storeEvents.
 func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]byte) error {
 	if !slices.Contains(batchedKinds, kind) {
 		if err := m.flush(); err != nil {
 			return err
 		}
-		if err := m.appendOrFree(m.state.Index(), leaves); err != nil { // storeEvents will only compare them
+		// Write the events now. storeEvents will later find them on disk and only compare them.
+		if err := m.appendOrFree(m.state.Index(), leaves); err != nil {
 			return err
 		}
 	}
@@ -82,7 +83,7 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 		m.mu.RLock()
 		empty := len(m.unstored) == 0
 		m.mu.RUnlock()
-		if empty { // leave awaited set: the awaited events are still to come
+		if empty { // Do not consume the m.awaited signal yet, because the events that a caller waits for have not arrived.
 			continue
 		}
 

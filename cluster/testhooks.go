@@ -37,10 +37,10 @@ type NewRaft func(*raft.Config, raft.FSM, raft.LogStore, raft.StableStore, raft.
 // Point is a place in the write path.
 type Point string
 
-// The closed set of points. All but PointApply are writes.
+// The points at which tests can intervene. All except PointApply are disk writes.
 const (
 	PointLog   Point = "raft log"      // entries on their way into raft.db
-	PointVote  Point = "term and vote" // one of raft's own values on its way into raft.db
+	PointVote  Point = "term and vote" // writing raft's term or vote to raft.db
 	PointApply Point = "apply"         // a committed entry, before it is decided
 	// PointEvents is the write of a batch of events to events.db.
 	PointEvents   Point = "events"

@@ -9,18 +9,23 @@ import (
 
 // How raft is run. packaging/doc/dev/cluster.md gives the reasons for the timeouts under "Timing".
 const (
-	snapshotAfter        = 2048 // commands
-	maxReplayedRevisions = 2    // revisions after the newest snapshot, which are verified again at startup
+	snapshotAfter = 2048 // commands between raft snapshots
+	// Take a snapshot once more policy revisions than this follow the last snapshot, because startup has to verify them
+	// again.
+	maxReplayedRevisions = 2
 	trailingCommands     = 10240
 	// snapshotCheck is short so that a broker that restarts every few seconds still takes snapshots. Otherwise it would
 	// replay more entries at each start.
 	snapshotCheck  = 2 * time.Second
 	enqueueTimeout = 5 * time.Second
-	announceDelay  = 5 * time.Millisecond // time for a further entry to carry the commit index to followers
-	readyEvery     = 10 * time.Millisecond
+	// announceDelay is how long the leader waits before announcing a commit, in case the next entry tells the followers
+	// anyway.
+	announceDelay = 5 * time.Millisecond
+	readyEvery    = 10 * time.Millisecond
 
-	heartbeatTimeout = 500 * time.Millisecond  // followers start an election after 1 to 3 times this silence
-	electionTimeout  = 1000 * time.Millisecond // a candidate tries again after 1 to 2 times this
+	// Followers start an election after hearing no leader for 1 to 3 times heartbeatTimeout.
+	heartbeatTimeout = 500 * time.Millisecond
+	electionTimeout  = 1000 * time.Millisecond // A candidate retries an election after 1 to 2 times electionTimeout.
 	// A leader steps down after this long without a majority, which is before any follower starts an election.
 	leaseTimeout = 400 * time.Millisecond
 )

@@ -116,7 +116,7 @@ func (l *EventLog) openCarryover() (a archived, file sealedFile, err error) {
 	return a, file, err
 }
 
-// readKept finds an event before First in the archive snapshot, by binary search.
+// readKept looks up an archived event among those that the archive snapshot keeps, by binary search.
 func (l *EventLog) readKept(index uint64) ([][]byte, error) {
 	a, file, err := l.openCarryover()
 	if err != nil {

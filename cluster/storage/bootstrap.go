@@ -172,8 +172,8 @@ func format(config Options, begin Founding, voters raft.Configuration) error {
 	return writeID(config.Dir, mark)
 }
 
-// formatRaft writes raft's files for a broker that is restored to a state, that starts a cluster with these voters, or,
-// without either, that joins a cluster.
+// formatRaft creates raft's files. It restores a state if one is given, and otherwise starts a new cluster with the
+// voters. Given neither, it prepares the broker to join an existing cluster.
 func formatRaft(config Options, mark string, begin Founding, voters raft.Configuration, restored *fsm.State) error {
 	store, err := OpenRaft(config.Dir, nil)
 	if err != nil {
@@ -226,7 +226,7 @@ func noTransport() raft.Transport {
 	return transport
 }
 
-// ReadFounding reads what formatRaft wrote.
+// ReadFounding reads from raft.db how this broker was bootstrapped or restored.
 func ReadFounding(store *raftboltdb.BoltStore) (Founding, error) {
 	data, err := store.Get(foundingKey)
 	if err != nil {

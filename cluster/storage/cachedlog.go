@@ -18,7 +18,7 @@ const (
 type CachedLog struct {
 	raft.LogStore
 
-	writing sync.Mutex // held from a change of the store until slots agree with it
+	writing sync.Mutex // held while updating the store and then the cache
 	mu      sync.Mutex // guards slots
 	slots   [cachedEntries]*raft.Log
 }

@@ -40,7 +40,7 @@ func mayCompress(c fsm.Command) bool {
 
 // EntryJSON returns the JSON of a raft entry's command, which may lack the payload.
 func EntryJSON(data []byte) []byte {
-	text, _, _ := bytes.Cut(data, gzipMagic[:1]) // a byte that JSON never has
+	text, _, _ := bytes.Cut(data, gzipMagic[:1]) // JSON never contains gzip's first byte
 	return text
 }
 

@@ -62,8 +62,8 @@ func (l *EventLog) compactStep() error {
 	return l.rewrite()
 }
 
-// commit runs write as a transaction on events.db, and then calls change to update the matching fields of l. The caller
-// holds compacting.
+// commit runs the write callback as a transaction on events.db. On success, the change callback updates the matching
+// fields of l. The caller holds l.compacting.
 func (l *EventLog) commit(write func(*bbolt.Tx) error, change func()) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -104,7 +104,7 @@ func deleteBefore(b *bbolt.Bucket, end uint64) error {
 	var keys [][]byte
 	at := b.Cursor()
 	for k, _ := at.First(); k != nil && bytes.Compare(k, key(end)) < 0; k, _ = at.Next() {
-		keys = append(keys, k) // collect them first, because deleting through a cursor skips keys
+		keys = append(keys, k) // Collect the keys first, because deleting through a bbolt cursor skips keys.
 	}
 	for _, k := range keys {
 		if err := b.Delete(k); err != nil {
@@ -138,7 +138,7 @@ func (l *EventLog) removeArchived() (isDone bool, err error) {
 // removeLeftovers removes unfinished files and outdated archive snapshots.
 func (l *EventLog) removeLeftovers() error {
 	dir := filepath.Join(l.dir, EventsDir)
-	listed, err := os.ReadDir(dir) // 2 000 names at most, and one for each 256 million events
+	listed, err := os.ReadDir(dir) // The listing is small: at most 2 000 names, plus one for every 256 million events.
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return orNoRoom(err)
 	}
@@ -154,8 +154,8 @@ func (l *EventLog) removeLeftovers() error {
 	return errors.Join(all...)
 }
 
-// rewrite replaces events.db with a copy that lacks the events before the tail. Appends wait during the copy, but reads
-// do not. The caller holds compacting.
+// rewrite replaces events.db with a copy that omits sealed and archived events. Appends wait during the copy, but reads
+// do not. The caller holds l.compacting.
 func (l *EventLog) rewrite() error {
 	// Open the directory first, so that syncing it after the rename cannot fail for lack of a file descriptor.
 	dir, err := os.Open(l.dir)
@@ -166,7 +166,7 @@ func (l *EventLog) rewrite() error {
 	old := l.db
 	err = l.replaceDatabase(dir)
 	if l.db != old {
-		err = errors.Join(err, old.Close()) // may take long: it frees the blocks
+		err = errors.Join(err, old.Close()) // Closing the replaced file can be slow, because that frees its disk blocks.
 	}
 	return err
 }
@@ -233,7 +233,7 @@ func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// eachNeeded calls take with everything in events.db that prune would leave.
+// eachNeeded passes to the callback every key and value in events.db that pruning would keep.
 func (l *EventLog) eachNeeded(tx *bbolt.Tx, take func(bucket, key, value []byte) error) error {
 	from := map[string][]byte{string(bucketEvents): key(l.tail), string(bucketSums): key(l.tail - 1)}
 	return tx.ForEach(func(name []byte, b *bbolt.Bucket) (err error) {

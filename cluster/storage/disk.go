@@ -88,7 +88,7 @@ func checkUnused(dir string) error {
 // newID draws a disk's id: 32 hex digits.
 func newID() string {
 	var raw [16]byte
-	rand.Read(raw[:]) // it never fails
+	rand.Read(raw[:]) // crypto/rand.Read never fails
 	return hex.EncodeToString(raw[:])
 }
 

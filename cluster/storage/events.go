@@ -42,15 +42,15 @@ type EventLog struct {
 
 	dir        string
 	size       atomic.Uint64
-	compresses atomic.Bool // Compact was called
-	isCompact  atomic.Bool // sealed and archived events have left nothing to clean up
+	compresses atomic.Bool // whether to compress large events on append; set by Compact
+	isCompact  atomic.Bool // true when Compact has nothing left to clean up
 	recent     recentEvents
 
-	// The locks are taken in this order. Changing db, archived or tail requires all three, so any one is enough to read
-	// them.
+	// The three locks below are taken in this order. Changing l.db, l.archived or l.tail requires all three, so any one
+	// lock is enough to read those fields.
 	compacting sync.Mutex   // held while files are made or removed
 	writing    sync.Mutex   // held for each write to events.db; guards sum
-	mu         sync.RWMutex // readers hold it, so that what they read is not removed meanwhile
+	mu         sync.RWMutex // held while reading, so that no file is removed during a read
 
 	sum      statement.Hash // running checksum of all events
 	db       *bbolt.DB
@@ -58,7 +58,7 @@ type EventLog struct {
 	tail     uint64 // index of the tail's first event, a multiple of audit.Width
 }
 
-// nothing is the sum of no events.
+// nothing is the running checksum of an empty event log.
 var nothing statement.Hash
 
 // OpenEvents opens the event log in a broker's directory, or makes an empty one. The caller closes it.
@@ -114,8 +114,8 @@ func (l *EventLog) update(write func(*bbolt.Tx) error) error {
 	return guarded(func() error { return l.db.Update(write) })
 }
 
-// load finds the bounds of the log's three parts, and verifies the end of each, because new events will be chained to
-// them.
+// load finds the bounds of the archived events, the sealed bundles and the tail. It verifies the end of each part,
+// because new events extend the same hash chain.
 func (l *EventLog) load() error {
 	var events, sums uint64
 	err := l.view(func(tx *bbolt.Tx) (err error) {
@@ -161,11 +161,12 @@ func (l *EventLog) setDiskID(mark string) error {
 	return l.update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketDisk).Put(keyID, []byte(mark)) })
 }
 
-// Len returns how many events there are, archived ones too: the index the next one will have.
+// Len returns the number of events, including archived ones. This is also the next event's index.
 func (l *EventLog) Len() uint64 { return l.size.Load() }
 
-// Append adds events from index on. What is there already must be the same bytes (raft replays its log after a
-// restart); a gap or a difference is ErrDamaged and nothing is written. Events before First are passed over.
+// Append stores events starting at index, and skips any that are archived. Raft replays its log after a restart, so
+// some events may already be stored, and those must be identical. On a gap or a mismatch, Append writes nothing and
+// returns ErrDamaged.
 func (l *EventLog) Append(index uint64, events [][]byte) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()

@@ -15,7 +15,7 @@ import (
 
 // The layout of a bbolt header (meta page). The first two pages of a file each hold one.
 const (
-	pageHead    = 16 // id, flags, count, overflow
+	pageHead    = 16 // size of a page's id, flags, count and overflow fields
 	headerSize  = 64
 	headerMagic = 0xED0CDAED
 	headerV     = 2
@@ -88,7 +88,7 @@ func checkHeaders(path string) error {
 // openToRead opens a database read-only and checks its headers. It waits up to openTimeout for a writer to release its
 // lock.
 func openToRead(path string) (*bbolt.DB, error) {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout}) // reads the headers alone
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout}) // a read-only open reads only the headers
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("%s is locked by another process: %w", path, err)
 	}

@@ -21,13 +21,13 @@ func (h Hooks) allocate(file *os.File, offset, length int64) error {
 	return fallocate(file, offset, length)
 }
 
-// Step is one of the changes to the disk that Compact and Drop make in turn.
+// Step names one of the disk changes that Compact and Drop make.
 type Step string
 
 // The steps, at each of which tests can inject a fault.
 const (
 	StepRename          Step = "naming a file"       // moving a new bundle or archive snapshot into place
-	StepCommit          Step = "recording a file"    // listing that file in events.db
+	StepCommit          Step = "recording a file"    // listing a new file in events.db
 	StepPrune           Step = "pruning"             // deleting sealed events from events.db in place
 	StepReplace         Step = "replacing events.db" // moving the rewritten database into place
 	StepRemoveCarryover Step = "removing the old carryover"
@@ -35,7 +35,7 @@ const (
 	StepForget          Step = "forgetting bundles" // deleting the rows of removed bundles
 )
 
-// step calls Hooks.Before, if it is set, and then do.
+// step runs one disk change, after calling Hooks.Before if that is set.
 func (l *EventLog) step(step Step, do func() error) error {
 	if l.Hooks.Before != nil {
 		if err := l.Hooks.Before(step); err != nil {

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// joinedKey is where raft.db of a broker that joined keeps the disk's id, which is part of the broker's id in raft.
+// joinedKey is the raft.db key under which Join stores the disk ID. That ID is part of the broker's raft server ID.
 var joinedKey = []byte("pim-joined")
 
 // ErrHeld means that a running broker uses the directory.
@@ -58,8 +58,8 @@ func Joined(dir string) (statement.Disk, error) {
 	return disk, err
 }
 
-// JoinedDisk returns the id of a disk that Join made. One that was bootstrapped or restored has none: raft knows its
-// broker by the name alone.
+// JoinedDisk returns the disk ID if Join created the disk. It returns "" for a bootstrapped or restored disk, whose
+// broker raft identifies by name alone.
 func JoinedDisk(store *raftboltdb.BoltStore, mark string) (statement.Disk, error) {
 	joined, err := store.Get(joinedKey)
 	switch {

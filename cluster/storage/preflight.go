@@ -48,7 +48,7 @@ func preflightRaft(dir, mark string) error {
 		if err != nil {
 			return err
 		}
-		defer store.Close() // also after a panic: this process may open the file again
+		defer store.Close() // close even after a panic, so that the file can be reopened
 		if _, err = ReadFounding(store); err == nil {
 			err = CheckedLog{store}.Check()
 		}

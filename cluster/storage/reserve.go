@@ -16,7 +16,7 @@ import (
 
 // The disk space that is reserved so that access can still be revoked on a full disk.
 const (
-	reserveBytes = 4 << 20 // in each database, beyond what it uses
+	reserveBytes = 4 << 20 // reserved in each database file, beyond its used size
 	reserveSteps = 8       // on a nearly full disk, the reserve is refilled in eighths
 	floorBytes   = 1 << 20 // with less free space than this, the disk counts as almost full
 	statBlock    = 512     // the unit of Stat_t.Blocks
@@ -91,7 +91,7 @@ func (r *Reserve) Fill() error {
 func (r *Reserve) followEvents() error {
 	old, err := r.swapEvents()
 	if old != nil {
-		return old.Close() // without the lock: it may take long to free the blocks
+		return old.Close() // close outside the lock, because freeing the file's blocks can be slow
 	}
 	return err
 }
@@ -163,9 +163,9 @@ func writtenEnd(file *os.File) (uint64, error) {
 	return used, nil
 }
 
-// allocate preallocates up to reserveBytes beyond used, or as much of that as the disk allows, and returns the new end
-// of the allocation. It starts at before, the previous end, because some file systems visit every block in the range,
-// which is slow for a large file.
+// allocate preallocates up to reserveBytes after the used part of a file, and returns the new end of the allocation. It
+// starts at the previous end (the argument "before"), because some file systems visit every block in the range, which
+// is slow for a large file.
 func allocate(file *os.File, used, before uint64, hooks Hooks) (uint64, error) {
 	for step := uint64(reserveSteps); step > 0; step-- {
 		end := used + step*reserveBytes/reserveSteps

@@ -35,7 +35,7 @@ type Restored struct {
 	Proof  statement.Proof          // the operator's signed message that authorises the restore
 	From   *carryover.Carryover     // the archive snapshot; nil if Events starts at index 0
 	Events iter.Seq2[[]byte, error] // the events after From
-	Finish func() error             // may be nil; it is called last, and the disk is complete only if it succeeds
+	Finish func() error             // optional last step; the restore fails if Finish does
 }
 
 // Restore creates one broker's data directory for a new epoch, from a copy of the audit log and the operator's signed
@@ -138,7 +138,8 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 	return state, flush()
 }
 
-// dryRunRestore decides the first command now, so that a refusal shows before the disk is made.
+// dryRunRestore checks that the state machine would accept the restore, so that a refusal is reported before the disk
+// is complete.
 func dryRunRestore(state *fsm.State, proof statement.Proof, now statement.Time) error {
 	command, err := fsm.CommandFor(proof, now)
 	if err != nil {

@@ -24,7 +24,7 @@ const memberBytes = 64 << 10
 
 // sealedBundle is the index and checksums of a bundle's file. It is stored in events.db.
 type sealedBundle struct {
-	before  statement.Hash // the sum of the events before the bundle
+	before  statement.Hash // running checksum of all events before the bundle
 	members []member
 }
 
@@ -78,7 +78,8 @@ type sealedEvents struct {
 	events [][]byte
 }
 
-// readSealed reads and checks the members that hold the events from index to end. The caller holds a lock.
+// readSealed reads and verifies the gzip members that hold the events in [index, end). The caller holds one of the
+// log's locks.
 func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 	b, err := l.readBundle(index / audit.Width)
 	if err != nil {
@@ -117,8 +118,8 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 	return read, nil
 }
 
-// sealNext moves the tail's first bundle into a file. Its events stay in events.db until they are pruned. The caller
-// holds compacting.
+// sealNext writes the oldest unsealed bundle to a compressed file. The events also stay in events.db until they are
+// pruned. The caller holds l.compacting.
 func (l *EventLog) sealNext() error {
 	n := l.tail / audit.Width
 	b, data, err := l.compressNext()

@@ -43,7 +43,7 @@ func (f sealedFile) read(offset, length int64) ([]byte, error) {
 func (f sealedFile) altered() error { return fmt.Errorf("%s was altered: %w", f.Name(), ErrDamaged) }
 
 // writeSealed atomically and durably creates a read-only file in EventsDir. It leaves floorBytes free, because the
-// broker refuses requests below that. The caller holds compacting.
+// broker refuses requests below that. The caller holds l.compacting.
 func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	size := uint64(0)
 	for _, part := range parts {

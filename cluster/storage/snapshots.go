@@ -137,9 +137,11 @@ func sumText(data []byte) string { return statement.HashOf(data).String() + "\n"
 // CheckedSnapshots is raft's snapshot store, with an added checksum for each snapshot's meta.json.
 type CheckedSnapshots struct {
 	*raft.FileSnapshotStore
-	dir      string
-	disk     *FailStop
-	creating chan struct{} // a lock for Create; a mutex that is held while sleeping would stop the tests' virtual time
+	dir  string
+	disk *FailStop
+	// Creating serialises calls to Create. It is a channel because sleeping with a mutex held would stop the tests'
+	// virtual clock.
+	creating chan struct{}
 }
 
 // OpenSnapshots opens raft's snapshots in a broker's directory.
@@ -182,7 +184,7 @@ func (s CheckedSnapshots) removeUnfinishedExcept(keep []string) error {
 	return err
 }
 
-// writeSum writes a snapshot's sum, if it has none.
+// writeSum writes the checksum of a snapshot's meta.json, unless that checksum exists.
 func (s CheckedSnapshots) writeSum(id string) error {
 	path := filepath.Join(s.dir, id, snapshotSum)
 	if _, err := os.Lstat(path); err == nil {
@@ -253,7 +255,7 @@ func (s checkedSink) Cancel() error {
 func (s checkedSink) finish(closeOrCancel func() error) error {
 	dir := filepath.Join(s.store.dir, s.ID())
 	state, err := os.OpenFile(filepath.Join(dir+unfinishedSuffix, snapshotState), os.O_WRONLY, 0)
-	if err != nil { // usually because it is already closed or cancelled
+	if err != nil { // usually the snapshot was already closed or cancelled
 		return closeOrCancel()
 	}
 	defer state.Close()

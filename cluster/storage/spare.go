@@ -29,9 +29,10 @@ func SetAside(dir string, bytes int64, hooks Hooks) bool {
 	return lacks <= 0 || (freeBytes(dir) > 2*uint64(lacks)+floorBytes && hooks.allocate(file, 0, bytes) == nil)
 }
 
-// FreeSpare frees what was set aside.
+// FreeSpare releases the disk space that SetAside reserved.
 func FreeSpare(dir string) error {
-	err := os.Truncate(filepath.Join(dir, SpareFile), 0) // some file systems free a removed file's blocks later
+	// Truncate before removing, because some file systems free a removed file's blocks only later.
+	err := os.Truncate(filepath.Join(dir, SpareFile), 0)
 	if os.IsNotExist(err) {
 		return nil
 	}

@@ -25,10 +25,11 @@ const (
 // gzipMagic begins a gzip member.
 var gzipMagic = []byte{0x1f, 0x8b}
 
-// isMember reports whether a value of the tail is a gzip member. An event is JSON, which cannot begin like one.
+// isMember reports whether a value in events.db is gzip-compressed. An uncompressed event is JSON, which never starts
+// with gzip's magic bytes.
 func isMember(value []byte) bool { return bytes.HasPrefix(value, gzipMagic) }
 
-// appendToTail stores new events. The caller holds writing.
+// appendToTail writes new events to events.db. The caller holds l.writing.
 func (l *EventLog) appendToTail(events [][]byte) error {
 	index := l.Len()
 	sum := l.sum
@@ -54,14 +55,14 @@ func (l *EventLog) appendToTail(events [][]byte) error {
 		return err
 	}
 
-	l.recent.add(index, events) // several readers are about to ask for them
+	l.recent.add(index, events) // cache the events, which several readers are about to request
 	l.sum = sum
 	l.size.Store(index + uint64(len(events)))
 	return nil
 }
 
 func putValues(to *bbolt.Bucket, index uint64, values [][]byte) error {
-	to.FillPercent = 1 // keys only ever grow
+	to.FillPercent = 1 // fill pages completely, since keys are only appended
 	for i, value := range values {
 		if err := to.Put(key(index+uint64(i)), value); err != nil {
 			return err
@@ -70,8 +71,8 @@ func putValues(to *bbolt.Bucket, index uint64, values [][]byte) error {
 	return nil
 }
 
-// readTail returns the events from index to end, checked against their sums, and the values that they are stored as.
-// The caller holds a lock.
+// readTail reads and verifies the events in [index, end) from events.db. It also returns their stored form, which may
+// be compressed. The caller holds one of the log's locks.
 func (l *EventLog) readTail(index, end uint64) (events, values [][]byte, err error) {
 	sum, err := l.tailSum(index)
 	if err != nil {

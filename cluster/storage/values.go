@@ -26,7 +26,7 @@ const (
 	termKey        = "CurrentTerm"
 	checksumLength = sha256.Size
 	numberLength   = 8
-	// checksumOf begins the name of the checksum of one of this package's own values.
+	// checksumOf is the key prefix for the checksums of this package's own values in raft.db.
 	checksumOf = "pim-seal "
 )
 

@@ -23,7 +23,8 @@ import (
 // logEvery is how often the same message about one broker is logged.
 const logEvery = time.Minute
 
-// Why this broker refuses another one that holds a broker's key. Only the first 255 bytes reach the other broker.
+// Reasons to refuse a broker even though its key is valid. Only the first 255 bytes of a reason are sent to that
+// broker.
 var (
 	errOtherName     = errors.New("its name or disk ID does not match its identity key")
 	errCopied        = errors.New("its data directory is a copy of this broker's")
@@ -67,9 +68,11 @@ func NewAdmission(id raft.ServerID, disk statement.Disk, founding storage.Foundi
 // Refusal is why another broker refused this one.
 type Refusal struct {
 	At  time.Time
-	Why string // printable
+	Why string // contains only printable characters
 
-	beforeAdded bool // this broker had not been added yet, so the refusal is out of date once it has
+	// beforeAdded marks a refusal from before this broker was added to the cluster. Adding the broker makes the refusal
+	// obsolete.
+	beforeAdded bool
 }
 
 // hello returns what this broker sends first.
@@ -161,7 +164,9 @@ func (d *Admission) mayHaveFounded(g Hello) bool {
 	if err != nil || !isStillToCome {
 		return false
 	}
-	if _, err = broker.CheckRestore(chain, *g.Restore); err != nil { // the signer may no longer be an operator
+	// If the check fails, retry under the revision that the restore names, because the signer may no longer be an
+	// operator.
+	if _, err = broker.CheckRestore(chain, *g.Restore); err != nil {
 		_, err = broker.CheckNewRestore(chain.Until(restore.Policy.Revision), *g.Restore)
 	}
 	return err == nil

@@ -15,7 +15,7 @@ type Answers struct {
 
 type answered struct{ number, term uint64 }
 
-// Next returns a number above those of all requests so far, and below those of all later ones.
+// Next returns the next sequence number, which orders the call relative to all AppendEntries requests.
 func (a *Answers) Next() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -23,7 +23,8 @@ func (a *Answers) Next() uint64 {
 	return a.sent
 }
 
-// After reports whether a broker accepted this one as leader of the term, in a request that was sent after number.
+// After reports whether broker id has accepted this broker as the term's leader, in a request with a sequence number
+// above the given one.
 func (a *Answers) After(number, term uint64, id raft.ServerID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -41,11 +42,11 @@ func (a *Answers) put(id raft.ServerID, answer answered) {
 	}
 }
 
-// AppendEntries sends raft's request, unless its entries were sent early.
+// AppendEntries sends raft's request. If sendEarly has already sent the same entries, it reuses that response instead.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest,
 	response *raft.AppendEntriesResponse) (err error) {
 	if early := t.takeEarly(id, request); early != nil && !t.hasResigned(request.Term) {
-		request = &early.request // its commit index may be lower
+		request = &early.request // the request that was actually sent may have had a lower commit index
 		*response = early.response
 		err = early.err
 	} else {

@@ -19,7 +19,7 @@ import (
 const (
 	refuseFor    = 5 * time.Second // how long a leader whose clock is ahead is refused; longer than an election
 	clockTimeout = 1 * time.Second // how long to wait for another broker's time
-	trustFor     = 30              // once a timestamp is accepted, those up to this many seconds later are too
+	trustFor     = 30              // After a timestamp passes the clock check, timestamps up to this many seconds later need no check.
 )
 
 // errAhead refuses a message from a leader whose clock may be ahead.
@@ -37,10 +37,11 @@ type Clocks struct {
 	mu           sync.Mutex // guards asking, refusedUntil and trustedUntil
 	asking       bool
 	refusedUntil map[raft.ServerID]time.Time // leaders whose clock is ahead
-	trustedUntil statement.Time              // the latest timestamp that needs no comparison
+	trustedUntil statement.Time              // timestamps up to this time skip the clock check
 }
 
-// NewClocks returns a Clocks that lists the members with votes, and queries their clocks with ask.
+// NewClocks returns a Clocks. The votes callback lists the cluster's members, and the ask callback fetches a member's
+// time.
 func NewClocks(now func() statement.Time, votes func() []Seat,
 	ask func(context.Context, statement.BrokerName) (Status, error), log *slog.Logger) *Clocks {
 	return &Clocks{now: now, votes: votes, ask: ask, log: log, refusedUntil: map[raft.ServerID]time.Time{}}
@@ -106,7 +107,8 @@ func (c *Clocks) Differ(ctx context.Context) bool {
 	})
 }
 
-// most reports whether holds is true for the clocks of a majority of the voters. An unreachable voter counts as false.
+// most reports whether the predicate is true for the clocks of a majority of the voters. An unreachable voter counts as
+// false.
 func (c *Clocks) most(ctx context.Context, holds func(statement.Time) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()

@@ -20,7 +20,7 @@ type follower struct {
 	// and holds the commit index that the follower was last sent.
 	next    raft.AppendEntriesRequest
 	sending bool
-	early   *earlyAppend // nil once raft has sent entries itself
+	early   *earlyAppend // the request from sendEarly; nil once raft has sent entries itself
 }
 
 // AnnounceCommit sends followers the empty AppendEntries request that raft itself sends after its CommitTimeout. The
@@ -47,7 +47,7 @@ func (t *Transport) announceTo(id raft.ServerID, f *follower) {
 
 	f.sending = true
 	f.next = request
-	t.commits.sending.Go(func() { // ends within messageTimeout; if it fails, raft sends the index later
+	t.commits.sending.Go(func() { // The goroutine ends within messageTimeout. If the send fails, raft sends the commit index later.
 		_ = t.NetworkTransport.AppendEntries(id, f.address, &request, &raft.AppendEntriesResponse{})
 		t.commits.mu.Lock()
 		defer t.commits.mu.Unlock()

@@ -33,11 +33,11 @@ type Hello struct {
 	Disk   statement.Disk
 	ID     raft.ServerID // see Seat
 
-	Restore *statement.Proof // sent by a restored broker; Origin is its hash
-	Added   *statement.Proof // the signed message that added a joining broker, once it has it
+	Restore *statement.Proof // the signed restore, if the sender was restored; Origin is then its hash
+	Added   *statement.Proof // the operator's signed message that added the sender, if known
 }
 
-// One of these words follows the ID if the hello is followed by a length-prefixed signed message.
+// Markers that follow the raft ID in a hello, to announce that a length-prefixed signed message comes next.
 const (
 	withRestore  = "restored"
 	withAddition = "added"

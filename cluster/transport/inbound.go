@@ -19,7 +19,7 @@ import (
 // network transport of its own, so that the sender in every message can be compared with the broker at the other end.
 // Raft itself believes the sender, so a broker without a vote could stand for election in the name of a voter.
 type Transport struct {
-	*raft.NetworkTransport // outbound; it accepts nothing
+	*raft.NetworkTransport // used only for outgoing connections
 	Answers                Answers
 
 	commits    commits
@@ -27,10 +27,10 @@ type Transport struct {
 	admission  *Admission
 	log        io.Writer
 	incoming   chan raft.RPC
-	heartbeats chan *raft.AppendEntriesRequest // answered, and not yet passed to raft
+	heartbeats chan *raft.AppendEntriesRequest // heartbeats already answered, queued for raft
 	resigned   atomic.Pointer[resignation]
 	clocks     *Clocks
-	ctx        context.Context // ends with stop
+	ctx        context.Context // cancelled by Close
 	stop       context.CancelFunc
 	running    sync.WaitGroup
 
@@ -253,7 +253,7 @@ func (t *Transport) Close() error {
 		return nil
 	}
 
-	t.commits.mu.Lock() // no announcement starts after this
+	t.commits.mu.Lock() // Cancel under the lock, so that no commit announcement can start afterwards.
 	t.stop()
 	t.commits.mu.Unlock()
 

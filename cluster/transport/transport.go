@@ -21,7 +21,7 @@ const (
 // connection have proved a broker's key before this package sees it, because Listener and Dial use package api's TLS.
 // The zero value suits a single broker.
 type Network struct {
-	Listener net.Listener // connections that agreed on pim-raft/1; Accept fails only once it is closed
+	Listener net.Listener // Listener yields connections that negotiated the protocol pim-raft/1. Accept fails only after Close.
 	Dial     func(ctx context.Context, name statement.BrokerName) (net.Conn, error)
 	// Identify returns the name of the authenticated broker on an accepted connection. If it returns a name and an
 	// error, that broker is sent the error and refused. If the name is empty, the connection is closed.
@@ -32,11 +32,11 @@ type Network struct {
 // Status is how a broker describes itself to another one.
 type Status struct {
 	Disk   statement.Disk
-	Events uint64 // number of events applied to its state
+	Events uint64 // number of events that the broker has applied
 	Now    statement.Time
-	Low    bool // its disk is almost full
+	Low    bool // the broker's disk is almost full
 
-	Policies []statement.Proof // its revisions after the one that the caller named
+	Policies []statement.Proof // policy revisions newer than the caller's
 }
 
 // Peers makes the calls between brokers that are not part of raft. Any error counts as no answer.

@@ -29,7 +29,7 @@ const (
 )
 
 var (
-	destinationName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`) // it is also part of file names
+	destinationName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`) // the name is also used in file names
 	hasNotifyKey    = regexp.MustCompile(`(?m)^["']?notify["']? *:`)
 )
 

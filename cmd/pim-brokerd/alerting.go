@@ -114,8 +114,8 @@ func (o *oversight) logRow(row summary.Event) {
 // Leads reports whether this broker leads, as far as it knows.
 func (m *member) Leads() bool { return m.node.Load().Leader() == m.name }
 
-// OthersDeliveries returns other brokers' notification cursors. A follower asks only the leader, and the leader asks
-// all others.
+// OthersDeliveries returns how far other brokers have got in delivering notifications. A follower asks only the leader,
+// and the leader asks all others.
 func (m *member) OthersDeliveries(ctx context.Context) []api.Deliveries {
 	var all []api.Deliveries
 	leader := m.node.Load().Leader()

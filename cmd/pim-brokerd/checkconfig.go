@@ -52,7 +52,7 @@ type configCheck struct {
 	path     string
 	data     []byte
 	mistakes []error
-	notes    []string // about what could not be checked
+	notes    []string // messages about settings that could not be checked
 }
 
 func (k *configCheck) settings(c config, credentials string) {
@@ -96,8 +96,8 @@ func (k *configCheck) destinations(setting string, results []notify.Checked) {
 	}
 }
 
-// report records an error, if there is one, at the value to which the keys and list indexes lead. A file that only root
-// can read is not a mistake, because the broker runs as root.
+// report records a non-nil error against the setting at the given YAML path. A file that only root can read is not a
+// mistake, because the broker runs as root.
 func (k *configCheck) report(err error, keys ...any) {
 	switch {
 	case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:

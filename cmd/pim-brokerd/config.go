@@ -74,8 +74,8 @@ func settingNames(t reflect.Type) (names []string) {
 	return names
 }
 
-// readConfig reads the named settings file, which must exist, or the optional configFile if named is empty. An unknown
-// or duplicate key is an error with file, line and column.
+// readConfig reads the given settings file, which must exist. Given "", it reads the default file, which is optional.
+// An unknown or duplicate key is an error with file, line and column.
 func readConfig(named string) (config, error) {
 	c, err := readFile(cmp.Or(named, configFile))
 	if err != nil && (named != "" || !errors.Is(err, fs.ErrNotExist)) {

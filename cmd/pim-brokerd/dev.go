@@ -35,7 +35,7 @@ var devPolicy string
 //go:embed as.sh
 var asScript string
 
-// tourScript leaves a request waiting, and prints the tour.
+// tourScript creates a pending request, and prints a guided tour of the trial.
 //
 //go:embed devtour.sh
 var tourScript string
@@ -54,7 +54,7 @@ var devPeople = []statement.Person{"alice", "erin", "bob", "carol", "gwen", "dav
 func devCommand(flags *flag.FlagSet) program.Action {
 	dir := flags.String("dir", "", "keep the trial in `DIR` (default: a temporary directory that is removed on exit)")
 	listen := flags.String("listen", "127.0.0.1:0", "listen on `HOST:PORT`; port 0 picks a free port")
-	// A script that starts the trial in the background may leave it the terminal as stdout, but not as stdin.
+	// Check stdin too, because a trial that a script starts in the background may still have the terminal as stdout.
 	isInteractive := term.IsTerminal(syscall.Stdin) && term.IsTerminal(syscall.Stdout)
 	tour := flags.Bool("tour", isInteractive, "simulate the hosts and print a tour, as on a terminal")
 	return func(ctx context.Context, _ []string) error {
@@ -108,7 +108,7 @@ type deployment struct {
 	listener net.Listener
 	people   map[statement.Person]statement.Key
 	chain    policy.Chain
-	dave     ssh.Signer // the steward and operator
+	dave     ssh.Signer // key of dave, the trial's steward and operator
 	hasTour  bool
 	node     *cluster.Node
 	log      *slog.Logger

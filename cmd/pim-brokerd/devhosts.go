@@ -25,7 +25,7 @@ import (
 // connect, so that a test can be one of them.
 var devHosts = map[statement.HostName]string{"db1": "db", "web1": "web"}
 
-// devHostVersion appears wherever a host's version does.
+// devHostVersion is the agent version that simulated hosts report.
 const devHostVersion = "simulated"
 
 // devHost is a simulated host. It signs and sends what an idle agent would. It reads the broker's state instead of
@@ -146,7 +146,7 @@ func (h *devHost) report(ctx context.Context) error {
 			}
 		}
 	})
-	if err != nil || host.Name == "" { // an operator may have removed it
+	if err != nil || host.Name == "" { // an operator may have removed the host
 		return err
 	}
 

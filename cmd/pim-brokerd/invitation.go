@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// invitationFile exists from pim-brokerd setup until the broker has its first policy. It is always removed before the
-// broker serves, so data beside it has never been used.
+// invitationFile marks a broker that pim-brokerd setup has prepared and that has no policy yet. The file is removed
+// before the broker starts serving, so while it exists the broker's data is unused.
 const invitationFile = "invitation"
 
 // invitation holds what a broker needs to verify the last join code that setup printed. It contains no secret.

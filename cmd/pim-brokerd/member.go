@@ -22,7 +22,8 @@ func (m *member) Self() api.PeerStatus {
 	node := m.node.Load()
 	said := api.PeerStatus{Name: m.name, Disk: node.Disk(), Rules: event.Rules, Version: version, Now: clock()}
 	said.Identity = m.secrets.identity
-	said.Log, _ = statement.KeyOf(m.secrets.log.PublicKey()) // a broker does not start with a key of another type
+	// Cannot fail: the broker would not have started with an unsupported key type.
+	said.Log, _ = statement.KeyOf(m.secrets.log.PublicKey())
 	status := node.Status()
 	said.Events = status.Events
 	said.DiskLow = status.Low
@@ -55,8 +56,8 @@ func (m *member) Chain() policy.Chain { return m.node.Load().Chain() }
 
 const cloneCheckEvery = 10 * time.Second
 
-// stopIfClone returns an error once another process proves this broker's key at its address in the policy. The other
-// brokers cannot tell the two apart, so both would use the same vote.
+// stopIfClone returns an error if it finds another process using this broker's key at this broker's listed address. The
+// other brokers cannot tell the two apart, so both would use the same raft vote.
 func (m *member) stopIfClone(ctx context.Context) error {
 	for {
 		own := policy.Broker{Address: m.listed()[m.name].Address, Identity: m.secrets.identity}

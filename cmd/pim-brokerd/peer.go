@@ -44,8 +44,8 @@ func (m *member) brokers() []statement.Key {
 	return node.Chain().AllBrokerKeys()
 }
 
-// identify returns the broker whose key the other side of a connection proved. For a key that only an earlier policy
-// lists it returns an error too.
+// identify returns the name of the broker that authenticated on a connection. If its key is listed only in an earlier
+// policy revision, identify returns both the name and an error.
 func (m *member) identify(conn net.Conn) (statement.BrokerName, error) {
 	secure, is := conn.(*tls.Conn)
 	if !is {

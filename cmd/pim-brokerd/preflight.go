@@ -16,7 +16,7 @@ import (
 // preflightTimeout is how long reading the disk may take before it counts as hanging.
 const preflightTimeout = time.Minute
 
-// preflightCommand checks the disk; run starts it as a process of its own.
+// preflightCommand checks the broker's data. "pim-brokerd run" starts it in a child process.
 func preflightCommand(flags *flag.FlagSet) program.Action {
 	dir := dirFlag(flags)
 	return func(_ context.Context, _ []string) error {

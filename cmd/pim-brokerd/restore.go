@@ -166,8 +166,8 @@ func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) 
 	return body, log.State(), nil
 }
 
-// checkedEntries yields the given events, and then an error if appending them to the Merkle tree from does not produce
-// head. This detects a file that changed after it was verified.
+// checkedEntries yields the given events while appending them to a Merkle tree. At the end it yields an error unless
+// the tree matches head. This detects a file that changed after it was verified.
 func checkedEntries(from tiles.Edge, entries iter.Seq2[[]byte, error], head statement.LogHead) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		tree := tiles.TreeAfter(from, nil)

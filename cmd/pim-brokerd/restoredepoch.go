@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// restoredFile holds the hash of the last restore statement that this broker's disk was made from.
+// restoredFile holds the hash of the signed message that authorised this broker's last restore.
 const restoredFile = "restored"
 
 // checkEpochIsNew refuses a restore whose epoch this broker has published before, unless it is the same restore. An

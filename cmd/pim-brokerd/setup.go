@@ -110,7 +110,8 @@ func (f setupFlags) run() error {
 	if !starts {
 		return f.print(result, "Start it with: "+command)
 	}
-	// An earlier setup may have started it with another listen address. Only the result of the start matters.
+	// Stop the service first, because an earlier setup may have started it on another address. Errors here are ignored,
+	// since only the start has to succeed.
 	_ = exec.Command("systemctl", "stop", "pim-brokerd").Run()
 	_ = exec.Command("systemctl", "reset-failed", "pim-brokerd").Run()
 	if _, err := startOrHint(true); err != nil {
@@ -205,7 +206,7 @@ func checkPort(c config) error {
 	if err == nil {
 		return listener.Close()
 	}
-	saved, _ := readConfig("") // if unreadable, assume that another program has the port
+	saved, _ := readConfig("") // If broker.yaml is unreadable, assume that another program has the port.
 	_, port, _ := net.SplitHostPort(c.Listen)
 	if errors.Is(err, syscall.EADDRINUSE) && isInvited(c.Dir) && strings.HasSuffix(saved.Listen, ":"+port) {
 		return nil
@@ -215,7 +216,7 @@ func checkPort(c config) error {
 
 // invite creates any missing keys, and a join code that replaces any earlier one.
 func (f setupFlags) invite(c config, name statement.BrokerName) (setupJSON, error) {
-	if isInvited(c.Dir) { // it has no policy yet, so its name may still change
+	if isInvited(c.Dir) { // a broker without a policy can still be renamed
 		if err := atomicfile.Write(filepath.Join(c.Dir, nameFile), []byte(name+"\n"), 0o600); err != nil {
 			return setupJSON{}, err
 		}
@@ -241,7 +242,7 @@ func (f setupFlags) chooseName(c config) (statement.BrokerName, error) {
 	}
 	earlier, _ := readName(c.Dir) // empty on the first run
 	if string(earlier) == nameFor(invitedAddress(c.Dir)) && !hasPublished(c.Dir) {
-		earlier = "" // that name was only the default for the earlier address
+		earlier = "" // discard a name that was only derived from the previous address
 	}
 	if chosen := cmp.Or(f.name, string(c.Name), string(earlier)); chosen != "" {
 		return statement.ParseBrokerName(chosen)
@@ -259,7 +260,7 @@ func (f setupFlags) chooseName(c config) (statement.BrokerName, error) {
 func nameFor(address string) string {
 	host, _, _ := net.SplitHostPort(address)
 	if net.ParseIP(host) != nil {
-		host, _ = os.Hostname() // without one, the name is invalid
+		host, _ = os.Hostname() // on an error, the name is empty and therefore invalid
 	}
 	first, _, _ := strings.Cut(strings.ToLower(host), ".")
 	return first

@@ -18,7 +18,8 @@ func checkStart(start bool, dir string) error {
 	return nil
 }
 
-// startOrHint starts the broker's unit if asked to. It returns what to print: that it did, or how to.
+// startOrHint starts the broker's service if start is set. It returns a message that confirms the start, or says how to
+// start it.
 func startOrHint(start bool) (string, error) {
 	if !start {
 		return "next: " + startLine, nil

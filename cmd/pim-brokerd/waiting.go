@@ -34,8 +34,9 @@ const (
 	invitationEvery    = 100 * time.Millisecond // how often to check whether the policy has arrived
 	setupHeaderTimeout = 10 * time.Second
 	setupTimeout       = 2 * time.Minute
-	maxSetupHeader     = 64 << 10  // clients and hosts that already have this broker in their policy send proofs
-	maxHandover        = 512 << 20 // read only from a caller who has shown the password
+	// The header limit is large because clients and hosts that already know this broker send signed proofs in headers.
+	maxSetupHeader = 64 << 10
+	maxHandover    = 512 << 20 // size limit of the uploaded policy, read only from authenticated callers
 )
 
 // waitingBroker serves api.SetupPath until a caller with the broker's join code sends it a policy.
@@ -43,8 +44,8 @@ type waitingBroker struct {
 	config config
 	log    *slog.Logger
 
-	mu       sync.Mutex // held for a whole handover, so that only one succeeds
-	accepted *api.Setup // the response to the successful handover, once there is one
+	mu       sync.Mutex // held while accepting a policy, so that only one upload succeeds
+	accepted *api.Setup // the response to the successful upload; nil until then
 }
 
 // waitForPolicy returns when the broker has its first policy, or ctx has ended. It calls ready as soon as it is
@@ -77,7 +78,7 @@ func waitForPolicy(ctx context.Context, c config, ready func() error) error {
 	listening, stopListening := context.WithCancel(ctx)
 	parts, listening := errgroup.WithContext(listening)
 	parts.Go(func() error { return front.Run(listening) })
-	go web.Serve(front.HTTP()) // until Close; front reports the errors of the listener
+	go web.Serve(front.HTTP()) // runs until web.Close; front.Run reports listener errors
 	w.log.Info("waiting for its first policy", "broker", c.Name, "address", listener.Addr(),
 		"hint", "run the command that pim-brokerd setup printed")
 	_, _ = daemon.SdNotify(false, "STATUS=waiting for pim-ssh init, or pim-ssh cluster add") // only informational
@@ -86,7 +87,7 @@ func waitForPolicy(ctx context.Context, c config, ready func() error) error {
 	for err == nil && isInvited(c.Dir) && backoff.Sleep(listening, invitationEvery) {
 	}
 
-	w.mu.Lock() // wait for a handover in progress to send its response
+	w.mu.Lock() // wait until any policy upload in progress has been answered
 	defer w.mu.Unlock()
 	stopListening()
 	defer web.Close()
@@ -109,7 +110,7 @@ func (w *waitingBroker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// answer sends own, or err if it is set, as JSON and flushes the response.
+// answer writes the broker's setup state, or err if it is set, as JSON and flushes the response.
 func (w *waitingBroker) answer(out http.ResponseWriter, own api.Setup, err error) {
 	status := http.StatusOK
 	answer := any(own)
@@ -225,7 +226,8 @@ func hasPublished(dir string) bool {
 	return err == nil
 }
 
-// setAsideUnfinished quarantines what an interrupted handover left. It is only for a broker that is still invited.
+// setAsideUnfinished quarantines partial data from an interrupted policy upload. Call it only while the broker is
+// waiting for its first policy.
 func setAsideUnfinished(dir string) error {
 	if _, err := storage.ReadID(dir); !errors.Is(err, storage.ErrDamaged) {
 		return nil

@@ -127,7 +127,7 @@ type member struct {
 	front   *server.Listener
 	calls   *api.Peers
 	disk    *forecast.Disk
-	pieces  *recordingstore.Store        // nil if it cannot be opened
+	pieces  *recordingstore.Store        // nil if the recording store could not be opened
 	node    atomic.Pointer[cluster.Node] // nil until the disk is open
 	log     *slog.Logger
 }
@@ -192,7 +192,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	parts.Go(func() error { return waitForFailure(ctx, node) })
 	parts.Go(func() error { return m.stopIfClone(ctx) })
 	parts.Go(func() error { defer stop(); return m.handOverAtStop(stopSignal, ctx, node) })
-	for _, run := range []func(context.Context){ // these log their errors and go on
+	for _, run := range []func(context.Context){ // These background jobs log their own errors and keep running.
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, publisher.Run, oversight.history.Run, oversight.writeJournal,
 		oversight.notifier.Run, oversight.exporter(srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
 		srv.WarnOfFillingDisks, func(ctx context.Context) { m.disk.Run(ctx, m.log) },
@@ -293,7 +293,7 @@ func (m *member) reportStatus(ctx context.Context) {
 	}
 }
 
-// statusOf returns the unit's StatusText. Scripts compare it with "leads" to find the leader, so its words stay.
+// statusOf returns the unit's StatusText. Do not reword it: scripts look for "leads" to find the leader.
 func statusOf(own, leader statement.BrokerName, refusals map[statement.BrokerName]transport.Refusal) string {
 	status := "follows " + string(leader)
 	switch leader {

@@ -22,7 +22,7 @@ func passedListeners() ([]net.Listener, error) {
 	pid := os.Getenv("LISTEN_PID")
 	count := os.Getenv("LISTEN_FDS")
 	for _, name := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"} {
-		os.Unsetenv(name) // they are not meant for children
+		os.Unsetenv(name) // child processes must not inherit these variables
 	}
 
 	if pid != strconv.Itoa(os.Getpid()) {
@@ -36,7 +36,7 @@ func passedListeners() ([]net.Listener, error) {
 	var listeners []net.Listener
 	for fd := firstFD; fd < firstFD+n; fd++ {
 		file := os.NewFile(uintptr(fd), "socket "+strconv.Itoa(fd))
-		listener, err := net.FileListener(file) // a copy that is closed on exec
+		listener, err := net.FileListener(file) // duplicates the descriptor, with close-on-exec
 		file.Close()
 		if err != nil {
 			return nil, err

@@ -121,7 +121,8 @@ var enforceCommand = program.Command{
 			case *forCheck:
 				return printTrial(ctx, doctor.TryEnforce)
 			}
-			if f, err := planHere(config{}); err == nil && !enforce.Enforcing() { // enforceHere reports the error
+			// If planning fails, skip the confirmation. enforceHere reports that error below.
+			if f, err := planHere(config{}); err == nil && !enforce.Enforcing() {
 				if err := confirmRisk(invite.CheckRoles(f.doc, f.host, f.labels), true); err != nil {
 					return err
 				}

@@ -30,13 +30,13 @@ var errFindings = errors.New("findings")
 // doctorOptions are the options of `pim-hostd doctor`.
 type doctorOptions struct {
 	json        bool
-	enforcement bool // only doctor.CheckEnforcement, for the agent
-	rest        bool // all checks except doctor.CheckEnforcement
-	logins      bool // with --holes: also check that logins would work, as --rest does
-	noLogins    bool // with --rest: do not check that logins would work
-	noPackage   bool // with --rest: skip verifying the package's files
-	trial       bool // only what enforce would refuse, for the agent
-	inputs      bool // only doctor.HashInputs, for the agent
+	enforcement bool // --holes: run only doctor.CheckEnforcement
+	rest        bool // --rest: run all checks except doctor.CheckEnforcement
+	logins      bool // --logins: add the check that logins would work to a --holes run
+	noLogins    bool // --no-logins: skip the check that logins would work
+	noPackage   bool // --no-package: skip verifying the package's files
+	trial       bool // --trial: check only whether enforce would succeed
+	inputs      bool // --inputs: only print doctor.HashInputs, for the agent
 }
 
 // declare adds the flags that set the options.
@@ -126,7 +126,8 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 				"the agent cannot start, because this host was enrolled with a different machine-id", storage.ReplaceHint))
 		}
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
-		// Cloud agents are left out of the agent's own checks, because those decide whether the host is ready.
+		// Only a full doctor run reports cloud providers' agents. pim-hostd's periodic checks omit them, because those
+		// checks decide whether the host is ready.
 		for _, agent := range thisMachine().CloudAgents() {
 			r.Findings = append(r.Findings, agent.Finding(p.Accept))
 		}
@@ -186,7 +187,8 @@ func checks(boot func() time.Duration, repair func(context.Context) error) healt
 		Inputs:      inputsInUnit,
 		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
 		Rest:        (&restCheck{boot: boot, startedAt: boot()}).run,
-		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // can share Access's unit name, as they never run together
-		Repair:      repair,
+		// Trial and Access can share a unit name, because they never run at the same time.
+		Trial:  doctorInUnit("pim-hostd-holes", "--trial"),
+		Repair: repair,
 	}
 }

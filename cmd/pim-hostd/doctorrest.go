@@ -17,14 +17,16 @@ import (
 // restCheck runs doctor --rest for the agent.
 type restCheck struct {
 	boot      func() time.Duration
-	startedAt time.Duration // the value of boot when the agent started
+	startedAt time.Duration // time since boot when the agent started
 
 	unaltered string // doctor.PackageState when the package's files were last verified
-	round     int    // when that was; they are verified hourly anyway, as disk faults change no timestamps
+	// Round numbers the hour in which the package's files were last verified. They are verified every hour even if they
+	// look unchanged, because disk faults change no timestamps.
+	round int
 }
 
-// run runs the checks that the agent does not already run after each configuration change. Those include logins, but
-// only while the host enforces.
+// run runs the checks that the agent does not already run after each configuration change. On an enforcing host, the
+// agent has already checked logins, so run skips that check.
 func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 	args := []string{"--rest"}
 	if enforce.Enforcing() {

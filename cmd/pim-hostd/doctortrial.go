@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// doctor and check pass these hidden flags to `pim-hostd enforce` to start a trial run.
+// The doctor and check commands pass these hidden flags to `pim-hostd enforce` to start a trial run.
 const (
 	doctorTrialFlag = "trial-for-doctor"
 	checkTrialFlag  = "trial-for-check"

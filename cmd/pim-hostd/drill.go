@@ -20,8 +20,8 @@ func saveDrill(ctx context.Context, failed []string) error {
 	return err
 }
 
-// withLiteralFailures keeps the arguments of drilled from being parsed as flags. `pim-ssh breakglass drill` of every
-// release passes a failure without "--", and its text may begin with a dash.
+// withLiteralFailures keeps the arguments of `pim-hostd drilled` from being parsed as flags. Every release of `pim-ssh
+// breakglass drill` passes failure messages without "--", and a message may begin with a dash.
 func withLiteralFailures(args []string) []string {
 	isSyntax := func(arg string) bool { return arg == "--help" || arg == "-h" || arg == "--" }
 	if len(args) == 0 || args[0] != drilledCommand.Name || slices.ContainsFunc(args, isSyntax) {

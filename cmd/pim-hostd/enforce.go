@@ -15,7 +15,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// unattendedVariable is set in the environment of an enforce that the agent starts.
+// unattendedVariable is an environment variable that the agent sets when it runs `pim-hostd enforce`.
 const unattendedVariable = "PIM_HOSTD_UNATTENDED"
 
 // enforceHere makes this host enforce the policy in the agent's state directory.
@@ -23,7 +23,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	config, why := currentConfig(configFile, lastConfig)
 	begins := !enforce.Enforcing()
 	isUnattended := os.Getenv(unattendedVariable) != ""
-	if begins && isUnattended { // observe or release turned enforcement off while this run waited for the lock
+	if begins && isUnattended { // An admin turned enforcement off while this automatic run was waiting for the lock.
 		return nil
 	}
 	if why != nil && begins {
@@ -40,7 +40,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		host.StopServices = true
 	}
 	var before hostUse
-	if begins { // read this first, because enforce removes the jobs' key files from sshd's configuration
+	if begins { // Read how the host is used before enforcing, which removes automated jobs' key files from sshd's configuration.
 		before = readHostUse(ctx)
 	}
 
@@ -96,8 +96,8 @@ func planHere(config config) (hostPlan, error) {
 	return hostPlan{host.Name, host.Labels, p, chain.Current()}, nil
 }
 
-// enforceLimit limits one enforce, including its wait for another. It asks sshd about each account in passwd, which
-// takes some 15 ms each.
+// enforceLimit is the timeout of `pim-hostd enforce`, including its wait for the lock. The command queries sshd for
+// each account in passwd, at about 15 ms each.
 const enforceLimit = 3 * time.Minute
 
 // reapply updates /etc for a new policy if this host enforces. It runs in a unit of its own, because the agent's unit

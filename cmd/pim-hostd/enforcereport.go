@@ -42,7 +42,8 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
 			text.Join(slices.Sorted(maps.Keys(b.Custodians)), ", "), f.host)
 	}
-	// The empty plan ignores what host.yaml accepts, because accepting the finding does not make the console usable.
+	// Pass an empty plan to ignore findings accepted in host.yaml. Accepting a finding does not make the console
+	// usable.
 	if f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil {
 		fmt.Fprintln(w, "  log in with root's password at this machine's console")
 	}

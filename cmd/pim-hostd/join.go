@@ -25,7 +25,7 @@ import (
 
 // How long join waits.
 const (
-	joinLimit    = 10 * time.Minute // for the network and the brokers, with a pool's join code
+	joinLimit    = 10 * time.Minute // wait for the network and the brokers when joining a pool
 	contactLimit = time.Minute      // for the agent to reach a broker
 )
 
@@ -48,7 +48,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 		return joined{}, err
 	}
 	if replaces {
-		hostname, _ := os.Hostname() // a pool refuses an empty host name
+		hostname, _ := os.Hostname() // on an error the name is empty, which a pool refuses
 		m.Replacement = &join.Replacement{RunDir: runDir, IsEnforcing: enforce.Enforcing(), Hostname: hostname,
 			Addresses: doctor.OwnAddresses,
 			Confirm:   func(next *storage.AgentDir) error { return confirmEnrolment(ctx, next, !yes) }}
@@ -130,7 +130,7 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 		return err
 	}
 
-	old, _ := os.ReadFile(configFile) // it may be missing
+	old, _ := os.ReadFile(configFile) // host.yaml may not exist yet
 	if _, err := configWith(configFile, old, toSave, m.KeyType, m.Uplink.Proxy); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func joinPool(ctx context.Context, in join.Invitation) error {
 		return err
 	}
 	for _, file := range []struct{ path, content string }{
-		{poolEnforcedFile, ""}, // join sets the mode, so the timer must not
+		{poolEnforcedFile, ""}, // stops the pool's timer from overriding the mode that join sets
 		{poolChainFile, string(chain)}, {poolKeyFile, string(key)},
 	} {
 		if err := enforce.WriteFile(file.path, file.content, 0o600); err != nil {

@@ -74,7 +74,7 @@ type joined struct {
 	Name     statement.HostName `json:"name"`
 	Labels   map[string]string  `json:"labels"`
 	Identity statement.Key      `json:"identity"`
-	Mode     string             `json:"mode"` // as doctor names it
+	Mode     string             `json:"mode"` // the host's mode, as pim-hostd doctor prints it
 	Next     string             `json:"next"`
 }
 

@@ -67,10 +67,11 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 	var added string
 	isListed := slices.ContainsFunc(slices.Collect(maps.Values(in.Chain.Current().Brokers)),
 		func(b policy.Broker) bool { return b.Address == in.Line.Address })
-	if c.Broker == "" && !isListed && !in.IsRepeated { // the operator reaches the brokers through another address
+	if c.Broker == "" && !isListed && !in.IsRepeated { // Save the join code's broker address if the policy does not list it.
 		added = fmt.Sprintf("broker: %q\n", in.Line.Address)
 	}
-	if c.Proxy == "" && proxy != "" && !in.IsRepeated { // a repeated join may not have tried the proxy
+	// Save the proxy only on the first join, because a repeated join may not have tested it.
+	if c.Proxy == "" && proxy != "" && !in.IsRepeated {
 		added += fmt.Sprintf("proxy: %q\n", proxy)
 	}
 	switch {

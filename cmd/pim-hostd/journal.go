@@ -40,7 +40,7 @@ func recentLogins(ctx context.Context) string {
 type sudoCommand struct {
 	by, as    statement.Account
 	command   string
-	hasExtras bool // it set variables or a group, which no list of exempt commands allows
+	hasExtras bool // the sudo call set variables or a group, which no exemption by command allows
 }
 
 // sudoRan matches the log line of a command that sudo ran. If sudo refused it, the reason comes before the first NAME=.

@@ -21,7 +21,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// confirmRisk prints risk, a mistake that could lock everyone out, unless it is nil. It asks for confirmation only on a
+// confirmRisk warns of a mistake that could lock everyone out, if risk is not nil. It asks for confirmation only on a
 // terminal and if mayAsk is set.
 func confirmRisk(risk error, mayAsk bool) error {
 	if risk == nil {
@@ -68,7 +68,8 @@ func checkOwnAddress(ctx context.Context, doc *policy.Document, name statement.H
 		if strings.HasPrefix(host+".", shortName+".") || slices.Contains(doctor.OwnAddresses(), ip) {
 			return nil
 		}
-		// Behind NAT the public address is on no interface, but the only broker was reached at it.
+		// Behind NAT, no interface has the public address. Accept the address if it is the only broker's, and that
+		// broker runs on this machine.
 		for _, b := range doc.Brokers {
 			if strings.HasPrefix(b.Address, host+":") && len(doc.Brokers) == 1 && runsBroker(ctx) {
 				return nil

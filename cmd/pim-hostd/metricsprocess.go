@@ -39,7 +39,7 @@ func (s *samples) addProcess() {
 		s.addNumber("pim_process_resident_memory_bytes", "Resident memory.", pages[1], os.Getpagesize())
 	}
 
-	// Each table is a line of names and a line of values. They count for the whole network namespace.
+	// Each table in netstat is a line of names and a line of values. The counters cover the whole network namespace.
 	netstat, _ := os.ReadFile("/proc/self/net/netstat")
 	_, table, _ := strings.Cut(string(netstat), "\nIpExt:")
 	if lines := strings.Split("IpExt:"+table, "\n"); len(lines) > 1 {

@@ -35,7 +35,7 @@ const (
 	poolEnforcedFile = agentDirPath + "/pool-enforced"
 )
 
-// poolYAML has the keys of the section pool of host.yaml.
+// poolYAML is the "pool" section of host.yaml.
 type poolYAML struct {
 	Name         string `yaml:"name"`
 	Chain        string `yaml:"chain"`
@@ -92,7 +92,9 @@ func enrolInPool(ctx context.Context, renew bool) error {
 	m.Start = func(ctx context.Context) error {
 		err := startAgent(ctx, true)
 		if err == nil {
-			_ = enforceOnce(ctx) // a host that cannot enforce still enrols, so that operators see it; the error comes below
+			// Ignore the error here, so that a host that cannot enforce still enrols and operators see it. The last
+			// enforceOnce call reports the error.
+			_ = enforceOnce(ctx)
 		}
 		return err
 	}

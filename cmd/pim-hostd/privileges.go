@@ -45,11 +45,13 @@ func scanInUnit(ctx context.Context) (privileges.Scan, error) {
 	return found, nil
 }
 
-// ownWritesFile lists the changes that enforce made, so that they are not reported as left behind by a grant.
+// ownWritesFile lists the changes that `pim-hostd enforce` made, so that they are not reported as left behind by a
+// grant.
 const ownWritesFile = agentDirPath + "/own-writes.json"
 
-// printScan is `pim-hostd surface`. It prints the snapshot that the agent compares. It waits for any running enforce
-// before the scan, and again afterwards, so that ownWritesFile includes whatever enforce wrote during the scan.
+// printScan is `pim-hostd surface`. It prints a snapshot of the host's privileges for the agent to compare. It waits
+// for any running `pim-hostd enforce` both before and after the scan, so that ownWritesFile covers everything written
+// during the scan.
 func printScan(ctx context.Context) error {
 	began := time.Now()
 	if err := withLock(ctx, func(context.Context) error { return nil }); err != nil {
@@ -138,7 +140,7 @@ func printInventory(ctx context.Context) error {
 func thisMachine() privileges.Machine {
 	m := privileges.Machine{Root: "/", Now: time.Now, Limits: privileges.DefaultLimits(), Platform: platform}
 	m.Limits.Time = scanTime
-	m.Hostname, _ = os.Hostname() // it cannot fail on Linux
+	m.Hostname, _ = os.Hostname() // os.Hostname cannot fail on Linux
 	return m
 }
 

@@ -28,11 +28,12 @@ type hostUse struct {
 }
 
 func readHostUse(ctx context.Context) hostUse {
-	inventory, _ := thisMachine().Inventory(ctx) // a login whose key cannot be read is listed as needing a grant
+	// Ignore the error. If a key cannot be read, its logins are simply listed as needing a grant.
+	inventory, _ := thisMachine().Inventory(ctx)
 	return hostUse{recentSudoCommands(ctx), countLogins(recentLogins(ctx)), inventory}
 }
 
-// account returns a local account, and an empty one for any other name.
+// account returns the named local account, or the zero value if there is none.
 func (u hostUse) account(name statement.Account) hostprivileges.Account {
 	for _, a := range u.inventory.Accounts {
 		if a.Name == string(name) {
@@ -42,16 +43,18 @@ func (u hostUse) account(name statement.Account) hostprivileges.Account {
 	return hostprivileges.Account{}
 }
 
-// proposal sorts a host's use into what will need a grant, and the lines of host.yaml that keep its jobs working.
+// proposal divides a host's recent logins and sudo commands into two groups: those that will need a grant, and
+// automated jobs, for which it suggests exemptions in host.yaml.
 type proposal struct {
 	hostUse
 	plan configfiles.Plan
 
 	needsGrant               []string
-	exempt, keys, acceptable []string // items for the lists of host.yaml
+	exempt, keys, acceptable []string // suggested items for exempt, exempt_keys and accept in host.yaml
 }
 
-// printRefused prints the proposal for this host. The journal does not say which activity had a grant.
+// printRefused prints the recent activity that will need a grant, and suggests exemptions. It cannot leave out activity
+// that already had a grant, because the journal does not show that.
 func (f hostPlan) printRefused(w io.Writer, when string, use hostUse) {
 	p := proposal{hostUse: use, plan: f.plan}
 	p.addSudoRuns()
@@ -105,7 +108,7 @@ func (p *proposal) addSudoRuns() {
 	}
 }
 
-// maxShownPerUser keeps one busy user from hiding the others.
+// maxShownPerUser limits the sudo commands listed for each user, so that one busy user does not hide the others.
 const maxShownPerUser = 5
 
 // addUnusedRules proposes a commented-out exemption for each service account with a sudo rule that it has not used
@@ -148,7 +151,7 @@ func (p *proposal) keepSudoersItem(account statement.Account, used string) strin
 
 func shortComment(s string) string { return text.Shorten(hostprivileges.Escape(s), 80) }
 
-// addLogins proposes the keys that have logged in to accounts that will need a grant.
+// addLogins suggests exemptions for the keys that recently logged in to accounts that will need a grant.
 func (p *proposal) addLogins() {
 	for _, l := range byCount(p.logins) {
 		if !slices.Contains(p.plan.GrantOnly, l.account) {
@@ -209,7 +212,8 @@ func (p *proposal) addKey(l login) error {
 	return nil
 }
 
-// acceptIfGiven proposes the accept line that an exemption needs if a role also gives access to the account.
+// acceptIfGiven suggests an "accept" item for host.yaml if a role also gives access to the exempt account. The
+// exemption requires that item.
 func (p *proposal) acceptIfGiven(account statement.Account) {
 	if slices.Contains(p.plan.GrantOnly, account) {
 		p.accept(configfiles.ReachableExemption(account))

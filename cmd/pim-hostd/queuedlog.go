@@ -29,7 +29,7 @@ type logQueue struct {
 	journal storage.Waiter
 	writing sync.Mutex // keeps the lines in order
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	lines   []func()
 	dropped int
 }
@@ -54,7 +54,7 @@ func (h queuedLog) Handle(ctx context.Context, r slog.Record) error {
 	line := r.Clone()
 	q.mu.Lock()
 	if len(q.lines) < maxQueuedLines || (r.Level > slog.LevelError && len(q.lines) < 2*maxQueuedLines) {
-		q.lines = append(q.lines, func() { _ = h.Handler.Handle(ctx, line) }) // there is nowhere to log its error
+		q.lines = append(q.lines, func() { _ = h.Handler.Handle(ctx, line) }) // a failure to log cannot itself be logged
 	} else {
 		q.dropped++
 	}

@@ -18,14 +18,16 @@ import (
 // sshdCursor is the position in the journal up to which refused logins were read. It is lost when the machine stops.
 const sshdCursor = runDir + "/sshd.cursor"
 
-// maxReads is for how many reads of the journal an open connection is tracked. That is 150 s, and sshd closes an
-// unauthenticated connection after 120 s.
+// maxReads is the number of journal reads after which an open connection is no longer tracked. That takes 150 s, and
+// sshd closes an unauthenticated connection after 120 s.
 const maxReads = 5
 
-// refusedLogins reads from the journal which logins as breakglass sshd refused. The zero value is ready.
+// refusedLogins finds failed logins to the breakglass account in sshd's journal. The zero value is ready to use.
 type refusedLogins struct {
 	connections map[string]*connection
-	readAll     string // journalHeads before the last read, if that reached the end
+	// readAll holds the journal's headers from before the last complete read. While they are unchanged, there is
+	// nothing new to read.
+	readAll string
 }
 
 // connection is what sshd has logged about a connection that is still open.
@@ -119,7 +121,7 @@ func (r *refusedLogins) parse(journal string) []string {
 	return all
 }
 
-// try records a key of a connection. If it was the last one needed, the login succeeded.
+// try records a key that a connection offered. If the key completed the login, try forgets the connection.
 func (r *refusedLogins) try(how, from, key string) {
 	if how == "Accepted" {
 		delete(r.connections, from)
@@ -135,7 +137,7 @@ func (r *refusedLogins) try(how, from, key string) {
 	at := len(one.keys)
 	if how == "Partial" {
 		text = "accepted " + key
-		at = 0 // first, because long reports are cut at the end
+		at = 0 // list accepted keys first, because long reports are truncated
 	}
 	if !slices.Contains(one.keys, text) {
 		one.keys = slices.Insert(one.keys, at, text)

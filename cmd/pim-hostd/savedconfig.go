@@ -22,8 +22,8 @@ import (
 // lastConfig is the last valid copy of host.yaml. enforce and the agent's checks update it.
 const lastConfig = agentDirPath + "/host.yaml"
 
-// currentConfig reads host.yaml at path. If that fails, it returns the saved copy at last together with the error,
-// because a mistake must neither stop the agent nor remove an exemption.
+// currentConfig reads host.yaml. If that fails, it returns the last valid copy together with the error, because a
+// mistake must neither stop the agent nor remove an exemption.
 func currentConfig(path, last string) (c config, why error) {
 	c, why = readConfig(path)
 	if why == nil {
@@ -31,7 +31,8 @@ func currentConfig(path, last string) (c config, why error) {
 	}
 	c, err := readSavedConfig(last)
 	if errors.Is(err, fs.ErrNotExist) {
-		c, _ = readSavedConfig(path) // release 0.1.0 saved no copy, and may have accepted the file itself
+		// Release 0.1.0 saved no copy. Read host.yaml itself leniently, because that release may have accepted it.
+		c, _ = readSavedConfig(path)
 	}
 	return c, why
 }

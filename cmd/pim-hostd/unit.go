@@ -26,7 +26,7 @@ const accountUnit = "pim-hostd-account"
 func runInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) (out []byte, err error) {
 	use := runSpace.UseSpare
-	if unit == accountUnit { // a grant is waiting for it
+	if unit == accountUnit { // Creating an account has priority for the reserved space in /run, because a grant is waiting for it.
 		use = runSpace.Use
 	}
 	err = use(func() error {
@@ -50,7 +50,7 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	files := map[string]string{"StandardOutput": runDir + "/" + unit + ".out",
 		"StandardError": runDir + "/" + unit + ".err"}
 	for stream, file := range files {
-		if err := os.WriteFile(file, nil, 0o600); err != nil { // systemd keeps this mode
+		if err := os.WriteFile(file, nil, 0o600); err != nil { // Create the file first with mode 0600, which systemd then keeps.
 			return nil, err
 		}
 		defer os.Remove(file)

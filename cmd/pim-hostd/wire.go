@@ -88,7 +88,7 @@ func clockOf(id int32) func() time.Duration {
 	return func() time.Duration {
 		var t unix.Timespec
 		if err := unix.ClockGettime(id, &t); err != nil {
-			panic("clock " + strconv.Itoa(int(id)) + ": " + err.Error()) // every supported Linux has it
+			panic("clock " + strconv.Itoa(int(id)) + ": " + err.Error()) // every supported kernel has these clocks
 		}
 		return time.Duration(t.Nano())
 	}
@@ -143,7 +143,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
-	runSpace = reserve.NewHeadroom(runDir) // after ledger.Open, whose lock keeps out a second agent
+	runSpace = reserve.NewHeadroom(runDir) // Reserve space only after ledger.Open, whose lock ensures that no second agent is running.
 	name.Store(string(l.Host().Name))
 
 	if err := prepareSudoLog(tools.Log, m.agentDir); err != nil {
@@ -300,7 +300,8 @@ func run(ctx context.Context) error {
 	return a.Run(ctx, sockets, tasks...)
 }
 
-// observers tells the reporter what happens, and the sealer which sessions should have a recording.
+// observers passes the agent's events to the reporter. It also tells the recording sealer which sessions should have a
+// recording.
 type observers struct {
 	*report.Reporter
 	sealer *sealing.Sealer

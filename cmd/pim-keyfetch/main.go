@@ -50,7 +50,8 @@ func main() {
 }
 
 func run(agent *net.UnixConn) error {
-	// Fetches from other providers run under the same account. A compromised one must not be able to trace this one.
+	// Disable ptrace. Fetches from other providers run under the same account, and a compromised fetch must not be able
+	// to trace this process.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("cannot disable ptrace: %w", err)
 	}

@@ -59,9 +59,9 @@ Run "pim-ssh COMMAND --help" for examples and flags. Add --json for JSON output.
 
 // onlyInReference are the subcommands that help leaves out.
 var onlyInReference = []string{
-	// Another command now does their task.
+	// Commands that a newer command has replaced.
 	"account join", "account setup", "policy apply", "policy person", "policy set", "policy withdraw",
-	// Scripts, provisioning tools and services run these.
+	// Commands meant for scripts, provisioning tools and services.
 	"host token", "policy diff", "policy draft", "policy init", "web mobile",
 }
 
@@ -80,7 +80,9 @@ func commandsFor(env *cli.Env, args []string) *cobra.Command {
 	for _, hook := range sshHooks(env) {
 		if len(args) > 0 && args[0] == hook.Name() {
 			root := rootCommand(env)
-			if env.Profile != "" { // ssh runs the hooks of all profiles, so only --profile may select a hook's profile
+			// Ignore PIM_SSH_PROFILE. ssh runs the hooks of all profiles, so only the --profile flag may select a
+			// hook's profile.
+			if env.Profile != "" {
 				env.Profile = cli.DefaultProfile
 			}
 			root.AddCommand(hook)
@@ -112,7 +114,7 @@ func commands(env *cli.Env) *cobra.Command {
 		breakglass.Command(env))
 	root.AddCommand(firstrun.Command(env), doctor.Command(env))
 
-	// Released versions had all of these at the top level, where they keep working.
+	// Earlier releases had these subcommands at the top level, so they still work there too.
 	for noun, members := range map[*cobra.Command][]constructor{
 		accountCommand(): {login.JoinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, mobile.PasskeyCommand},
 		accessCommand(env): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,
@@ -140,7 +142,7 @@ func commands(env *cli.Env) *cobra.Command {
 	root.AddCommand(sshHooks(env)...)
 
 	for _, words := range onlyInReference {
-		cmd, _, _ := root.Find(strings.Fields(words)) // a test checks the list
+		cmd, _, _ := root.Find(strings.Fields(words)) // a test checks that each of these commands exists
 		cmd.Hidden = true
 	}
 	cli.Finish(root, env)

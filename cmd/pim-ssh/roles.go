@@ -31,11 +31,11 @@ type roleJSON struct {
 	Groups    []policy.UnixGroup   `json:"groups,omitempty"`
 	Longest   statement.Seconds    `json:"longest"`
 	Default   statement.Seconds    `json:"default"`
-	Approvals int                  `json:"approvals"` // total over all parts of the quorum; 0 if none are needed
+	Approvals int                  `json:"approvals"` // total approvals required; 0 if none
 	Approvers []statement.Person   `json:"approvers"` // excludes the current user
 	Eligible  bool                 `json:"eligible"`
 
-	Until     statement.Time    `json:"eligible_until,omitzero"` // zero if eligible permanently or not at all
+	Until     statement.Time    `json:"eligible_until,omitzero"` // when eligibility expires; zero if permanent or not eligible
 	Parts     []policy.Part     `json:"parts,omitempty"`         // the quorum's parts, if it has several
 	Fallback  []policy.Fallback `json:"fallback,omitempty"`
 	Factors   policy.Factors    `json:"factors,omitzero"`
@@ -51,7 +51,7 @@ type roleJSON struct {
 	Exposure       []policyfile.Exposure `json:"exposure,omitempty"`
 	Record         policy.Record         `json:"record,omitzero"`
 	Admin          statement.Admin       `json:"admin,omitzero"`
-	Passkeys       int                   `json:"passkeys,omitzero"` // how many of Approvals may be by passkey
+	Passkeys       int                   `json:"passkeys,omitzero"` // how many approvals may use a passkey
 
 	Description string `json:"description,omitzero"`
 }

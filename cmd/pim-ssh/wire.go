@@ -55,7 +55,7 @@ func run(env *cli.Env, args []string) int {
 	env.ShowError(err)
 	env.SaveRefusal(err)
 	ssh.UpdateHostList(env)
-	if env.Command != "known-hosts" { // ssh runs the match hook first, which has already warned
+	if env.Command != "known-hosts" { // Do not warn twice: ssh runs "pim-ssh match" before "pim-ssh known-hosts".
 		ssh.WarnIfMoved(env)
 	}
 	return cli.ExitCode(err)

@@ -2,7 +2,7 @@ package exporter
 
 import "pim-ssh/cmd/internal/program"
 
-// Limits emits, as the metric name, the used fraction of each limit and of the disk that holds dir.
+// Limits emits one metric with the used fraction of each limit, and of the disk that holds dir.
 // packaging/doc/dev/limits.md lists the limits.
 func (s Scrape) Limits(name string, used map[string]float64, dir string) {
 	for limit, share := range used {

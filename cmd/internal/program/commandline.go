@@ -19,7 +19,7 @@ import (
 type CommandLine struct {
 	Name        string // "pim-brokerd"
 	Description string // the start of the help; it is wrapped when printed
-	Version     string // what version prints between the name and Go's version
+	Version     string // printed by the version command
 	Commands    []Command
 
 	// PrintError prints the error of a command that failed, unless that is a mistake in the command line.
@@ -128,7 +128,7 @@ func (p CommandLine) withBuiltins(stdout io.Writer) CommandLine {
 
 // find returns the command with this name or alias.
 func (p CommandLine) find(name string) (Command, error) {
-	meant := map[string]string{} // from a word that is close to a command, to that command
+	meant := map[string]string{} // maps each name, alias and synonym to the command to suggest
 	for _, c := range p.Commands {
 		if c.Name == name || slices.Contains(c.Aliases, name) {
 			return c, nil
@@ -233,7 +233,7 @@ func parseFlags(set *flag.FlagSet, args []string) (rest []string, err error) {
 func unknownFlag(set *flag.FlagSet, typed, name string) error {
 	meant := map[string]string{"help": "--help"}
 	for _, f := range shownFlags(set) {
-		if len(f.Name) > 1 { // every letter is one edit away from every other
+		if len(f.Name) > 1 { // Never suggest a one-letter flag, because any typed letter is only one edit away from it.
 			meant[f.Name] = spelling(f)
 		}
 	}

@@ -2,8 +2,8 @@ package program
 
 import "runtime/debug"
 
-// Commit returns the linked commit. Without one it returns the revision that go build recorded, or the module version
-// that go install recorded, or "unknown".
+// Commit returns the commit ID that was set at link time. If there is none, it falls back to the revision from go
+// build, then the module version from go install, then "unknown".
 func Commit(linked string) string {
 	if linked != "" {
 		return linked

@@ -13,7 +13,7 @@ func DiskUsed(dir string) (share float64, known bool) {
 	if unix.Statfs(dir, &disk) != nil || disk.Blocks == 0 {
 		return 0, false
 	}
-	share = 1 - float64(disk.Bavail)/float64(disk.Bavail+disk.Blocks-disk.Bfree) // as df counts
+	share = 1 - float64(disk.Bavail)/float64(disk.Bavail+disk.Blocks-disk.Bfree) // the same formula as df
 	if disk.Files > 0 {
 		share = max(share, 1-float64(disk.Ffree)/float64(disk.Files))
 	}

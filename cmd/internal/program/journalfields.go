@@ -25,7 +25,7 @@ func (withFields) Enabled(_ context.Context, level slog.Level) bool { return lev
 // WithGroup changes nothing: no line has groups.
 func (h withFields) WithGroup(string) slog.Handler { return h }
 
-// WithAttrs returns a handler that adds these to each line.
+// WithAttrs returns a handler that adds attrs to each line.
 func (h withFields) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return withFields{h.host, slices.Concat(h.attrs, attrs)}
 }

@@ -34,13 +34,13 @@ type Broker struct {
 	Server     *server.Server
 	Listener   *server.Listener
 	Disk       *forecast.Disk
-	Recordings *recordingstore.Store // nil if they cannot be opened
+	Recordings *recordingstore.Store // nil if the recording store could not be opened
 	History    *history.History
 	Notifier   *notify.Notifier
 	Events     Events
 	Decisions  TimedCluster
 
-	causes exporter.LabelValues // the label values for hosts' reasons to refuse grants
+	causes exporter.LabelValues // limits the distinct label values for why hosts refuse grants
 }
 
 // Exporter returns the server of the broker's metrics and health checks.
@@ -84,7 +84,7 @@ func (b *Broker) scrapeState(s exporter.Scrape) {
 	var events uint64
 	var reviews int
 	now := b.Now()
-	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { // a failed node is about to stop
+	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { // The error is ignored, because a failed node is about to stop.
 		doc = state.Chain().Current()
 		events = state.Index()
 		hosts = state.HostList()

@@ -188,7 +188,8 @@ func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, w
 				return nil, err
 			}
 			_, err = c.Submit(ctx, statement.Acknowledgement{Head: head, Alerts: some, Own: own, Reason: why})
-			if own && broker.KindOf(err) == broker.Invalid { // brokers reject Own as invalid before rules version 9
+			// Before rules version 9, brokers do not let users acknowledge alerts about themselves.
+			if own && broker.KindOf(err) == broker.Invalid {
 				err = cli.Denied("pim-ssh cluster rules", "%s, which needs rules version 9: %v", aboutYou(some), err)
 				if len(done) > 0 {
 					c.Term.Warn("not acknowledged: %s", err)
@@ -204,8 +205,8 @@ func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, w
 	return done, nil
 }
 
-// alertsNamed returns the open alerts whose ID or rule is in names. The user may acknowledge those in allowed. Those in
-// own are about the user, so someone else must acknowledge them.
+// alertsNamed finds the open alerts with the given IDs or rules. It returns those that the user may acknowledge, and
+// separately those about the user, which someone else must acknowledge.
 func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []alert.Alert, own []statement.AlertID, err error) {
 	for _, name := range names {
 		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {

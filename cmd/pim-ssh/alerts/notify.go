@@ -129,14 +129,15 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 		return cli.Invalid("fix notify or feed in broker.yaml and restart the brokers, then run: pim-ssh alerts notify test",
 			"%d of %d destinations did not receive the test message", failed, len(before))
 	}
-	if err := c.brokers.CheckDestinations(ctx); err != nil { // only a warning: brokers at different sites may use different relays
+	// Only warn if the brokers' destinations differ, because brokers at different sites may use different relays.
+	if err := c.brokers.CheckDestinations(ctx); err != nil {
 		c.Term.Warn("warning: %v", err)
 	}
 	return nil
 }
 
-// awaitDelivery polls until the event at index is delivered to the named destination, a new delivery attempt fails, or
-// end passes. failures is the destination's failure count before the test.
+// awaitDelivery polls until the event at index reaches the named destination, a new delivery attempt fails, or the
+// deadline passes. The failures argument is the destination's failure count before the test.
 func (c connection) awaitDelivery(ctx context.Context, name string, index, failures uint64,
 	end time.Time) (testResult, error) {
 	for ; time.Now().Before(end); time.Sleep(200 * time.Millisecond) {

@@ -137,7 +137,9 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		r.Term.Info("period %d: wrote and checked events %d to %d, up to %s", p.Number, p.First, p.Size-1, r.Instant(p.Until))
 	}
 
-	if err := r.archive.CheckHas(r.result.Dropped); err != nil { // closeGap assumed that this run would copy the missing events
+	// Check that the archive now has every dropped event. closeGap only assumed that this run would copy the missing
+	// ones.
+	if err := r.archive.CheckHas(r.result.Dropped); err != nil {
 		return err
 	}
 	r.result.Added = r.archive.Newest().Size - first
@@ -279,7 +281,7 @@ func (r *archiveRun) print() error {
 
 	if r.result.Added == 0 {
 		none := "no events are old enough to archive"
-		if newest.Size > 0 { // this run may have dropped what an earlier one archived
+		if newest.Size > 0 { // The archive already has events from earlier runs, which this run may have dropped from the brokers.
 			none = "no more events are old enough to archive"
 		}
 		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.Instant(r.latest+1))

@@ -62,7 +62,7 @@ func export(s *reader.Selection, format string, to io.Writer) error {
 		switch format {
 		case "csv":
 			row.What += row.ByPasskey()
-			if row.SignIn != nil { // no column of its own, because the CSV columns must stay backward compatible
+			if row.SignIn != nil { // Append the SSO details to the text, because a new CSV column would break compatibility.
 				row.What += " (" + row.SignIn.Text() + ")"
 			}
 			row.What = text.Printable(row.What)

@@ -99,8 +99,8 @@ func tellCoverage(env *cli.Env, s *reader.Selection) {
 	}
 }
 
-// formatOfOut returns the format that the extension of --out names, if it is one of those given. Otherwise, and if the
-// user chose a format with a flag, it returns chosen.
+// formatOfOut infers the output format from the file extension of --out. It returns the chosen argument instead if a
+// flag set the format, or if the extension is not among formats.
 func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {
 	extension := strings.ToLower(strings.TrimPrefix(filepath.Ext(cmd.Flag("out").Value.String()), "."))
 	if slices.ContainsFunc([]string{"format", "json", "output"}, cmd.Flags().Changed) || !slices.Contains(formats, extension) {

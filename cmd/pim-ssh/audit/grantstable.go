@@ -34,7 +34,8 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 	table := term.Table{Header: grantsHeader, Whole: true}
 	for _, a := range found {
 		cells := grantCells(env, a.Access)
-		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 { // piped output stays backward compatible
+		// Show the verdict only on a terminal, so that piped output stays backward compatible.
+		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 {
 			done := &cells[len(cells)-1]
 			word := VerdictWord(ShownState(a.Verdict))
 			done.Text = word.Text + ": " + done.Text

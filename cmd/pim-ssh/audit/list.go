@@ -88,7 +88,7 @@ func (l *listing) printSelected(ctx context.Context, flags SelectionFlags, dir s
 	if err != nil {
 		return err
 	}
-	defer tellCoverage(l.env, s) // print it after the rows, so that it does not scroll away
+	defer tellCoverage(l.env, s) // print the covered period last, so that it does not scroll away
 	defer l.flush(reader.NoIndex)
 	s.Late = true
 	return s.Each(func(e event.Event, row summary.Event) error {
@@ -111,8 +111,8 @@ func (l *listing) add(e reader.Event, row summary.Event) error {
 	return nil
 }
 
-// flush prints the buffered rows. It marks with "!" the rows that failed verification, and all rows from the index
-// failed onwards, since some faults are detected only at the end of the audit log.
+// flush prints the buffered rows, and marks with "!" those that failed verification. It also marks every row from the
+// given index onwards, because some faults are detected only at the end of the audit log.
 func (l *listing) flush(failed uint64) {
 	if len(l.waiting) == 0 {
 		return
@@ -152,8 +152,10 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) err
 		report = row.Report()
 	}
 	more, err := json.Marshal(struct {
-		Happened   statement.Time     `json:"happened"`
-		About      statement.Person   `json:"about,omitzero"` // not "person", which many events use for the user who acted
+		Happened statement.Time `json:"happened"`
+		// About is the user that the event concerns. The key "person" is taken: many events use it for the user who
+		// acted.
+		About      statement.Person   `json:"about,omitzero"`
 		Custodians []statement.Person `json:"custodians,omitempty"`
 		Passkey    string             `json:"passkey,omitzero"`
 		ID         string             `json:"id,omitzero"`

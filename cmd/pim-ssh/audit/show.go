@@ -61,7 +61,8 @@ func readHistory(ctx context.Context, env *cli.Env, dir, id string) (reader.Hist
 	}
 	history, err := logs.History(ctx, id)
 	if err != nil {
-		return history, cmp.Or(history.Err, err) // a log that failed verification does not prove that the id is unknown
+		// Prefer the verification error, because a log that failed verification cannot prove that the ID is unknown.
+		return history, cmp.Or(history.Err, err)
 	}
 	history.Verdict, err = logs.VerdictOn(ctx, history)
 	return history, err

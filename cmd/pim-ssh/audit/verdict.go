@@ -76,7 +76,7 @@ func Headline(v verdict.Verdict, formatTime func(statement.Time) string) term.Ce
 	for _, r := range v.Reasons {
 		grants[r.Grant] = true
 	}
-	delete(grants, "") // ReasonLines names each open break-glass session
+	delete(grants, "") // Do not count break-glass sessions, which have no grant ID. ReasonLines lists them.
 
 	text := "verified up to " + formatTime(v.Reasons[0].VerifiedUpTo)
 	if len(grants) == 1 {
@@ -138,8 +138,8 @@ func NewPageVerdict(s *reader.Selection, v verdict.Verdict, maxReasons int) Page
 	return PageVerdict{ShownState(v), headline.Text, DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
 }
 
-// TellVerdict prints a verdict and its reasons to standard error, so that they stay out of a table or a file. what
-// names the thing that was verified, and all tells the user how to see the reasons that are not shown.
+// TellVerdict prints a verdict and its reasons to standard error, so that they stay out of a table or a file. The
+// argument "what" names the thing that was verified, and "all" tells the user how to see any omitted reasons.
 func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 	if v.State == verdict.Verified {
 		env.Term.Info("%s: %s", VerdictWord(v.State), what)
@@ -147,7 +147,7 @@ func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 	}
 	format := "%s: %s"
 	if ShownState(v) == StillOpen {
-		format = "%[2]s: %[1]s" // the headline is a sentence
+		format = "%[2]s: %[1]s" // put the subject first, because this headline is a whole sentence
 	}
 	env.Term.Warn(format, Headline(v, env.Instant), what)
 	env.Term.WarnSome(ReasonLines(v), all)

@@ -72,7 +72,7 @@ func printResult(env *cli.Env, v reader.Result) error {
 		env.Term.Result("%s: %s: %d events in %s", v.Record, VerdictWord(verdict.Verified), v.Events, cli.Count(v.Periods, "period"))
 		return nil
 	}
-	if !v.IsArchive { // the brokers' results give the same warnings
+	if !v.IsArchive { // Skip the warnings for the archive, because the brokers' results already give them.
 		warnOfHistory(env, v)
 	}
 	if env.JSON() {

@@ -95,8 +95,9 @@ func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
 type change struct {
 	name, subject, why string
 	lift               bool
-	both               bool // keys and SSO identities both change, so ended grants are printed only after both
-	skipsReplaced      bool // see withoutReplaced
+	// Both is set if the change covers keys as well as SSO identities. Ended grants are then printed once, at the end.
+	both          bool
+	skipsReplaced bool // on unblock, leave keys that the policy has replaced blocked
 
 	revisions []*policy.Document // the current revision, and any that have not taken effect yet
 }
@@ -194,7 +195,7 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 }
 
 func listAll(ctx context.Context, c *cli.Connection) error {
-	if err := listKeys(ctx, c); err != nil || !c.SeesEverything() { // other users see only their own keys
+	if err := listKeys(ctx, c); err != nil || !c.SeesEverything() { // ordinary users may list only their own blocked keys
 		return err
 	}
 	return listSubjects(ctx, c)

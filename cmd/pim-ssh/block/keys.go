@@ -284,7 +284,7 @@ func (typed change) keyOwners(ctx context.Context, c *cli.Connection) (map[state
 	return owners, nil
 }
 
-// printEnded lists the grants in before that have now ended. After a block, it also warns about the user's grants that
+// printEnded lists which of the given grants have now ended. After a block, it also warns about the user's grants that
 // are still open.
 func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, of statement.Person, lift bool) {
 	for _, g := range c.PrintEnded(ctx, before) {

@@ -24,17 +24,16 @@ import (
 type savedBlocks struct {
 	Keys     []broker.BlockedKey  `json:"keys"`
 	Subjects []api.BlockedSubject `json:"subjects"`
-	Epoch    *uint64              `json:"epoch"` // nil if 0.5.0 saved the list
+	Epoch    *uint64              `json:"epoch"` // nil if release 0.5.0 saved the list
 
-	// Lost holds the blocks from before a restore that the brokers have not listed since, each with the command that
-	// repeats it.
+	// Lost maps each block that a restore from backup has undone to the command that repeats it.
 	Lost map[string]string `json:"lost"`
 }
 
 const savedFile = "blocks"
 
-// save stores the current blocks for Missing to read, and warns about blocks that a restore has lost. If the brokers do
-// not answer, it keeps the previous list.
+// save stores the current blocks on this computer for a later restore, and warns about blocks that a restore has lost.
+// If the brokers do not answer, it keeps the previous list.
 func save(ctx context.Context, c *cli.Connection) {
 	brokers, err := c.API(ctx)
 	if err != nil || !c.SeesEverything() {
@@ -42,7 +41,7 @@ func save(ctx context.Context, c *cli.Connection) {
 	}
 	keys, keysErr := brokers.BlockedKeys(ctx)
 	subjects, subjectsErr := brokers.BlockedSubjects(ctx)
-	// Needed only for the epoch in the response.
+	// Search for hosts only to learn the current epoch from the response.
 	search, searchErr := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()})
 	if errors.Join(keysErr, subjectsErr, searchErr) != nil {
 		return
@@ -84,8 +83,7 @@ func load(env *cli.Env) (saved savedBlocks, path string) {
 	return saved, path
 }
 
-// Missing returns the commands that repeat the blocks which this computer knows of, but which were made after the
-// backup's end.
+// Missing returns commands that repeat the blocks made after a backup was taken, as far as this computer knows them.
 func Missing(env *cli.Env, backup *fsm.State, end statement.Time) []string {
 	saved, _ := load(env)
 	saved.Keys = slices.DeleteFunc(saved.Keys, func(b broker.BlockedKey) bool {

@@ -175,8 +175,8 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	return seen, checkOneSubject(of, seen)
 }
 
-// listedSubjects returns the SSO subjects that the revisions list for a user. If only is set, it returns just that
-// subject.
+// listedSubjects returns the SSO subjects that the revisions list for a user. A non-empty last argument restricts the
+// result to that subject.
 func listedSubjects(revisions []*policy.Document, of statement.Person, only string) (found []api.SeenSubject, _ error) {
 	isListed := false
 	for _, doc := range revisions {

@@ -144,7 +144,7 @@ func (a *custodianAgent) typedPath(path string) string {
 	return path
 }
 
-// present names the custodians whose keys are here: " (c1, c2)".
+// present lists the custodians whose keys have been collected, as in " (c1, c2)".
 func (a *custodianAgent) present() string {
 	names := cli.Names(a.identities)
 	if len(names) == 0 {

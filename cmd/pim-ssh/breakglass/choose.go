@@ -79,7 +79,7 @@ func knownHosts(c *cli.Connection, names []string) (map[statement.HostName]clien
 }
 
 // findRemoved returns a removed host with the SSH keys that this computer verified while it was enrolled. If there is
-// no such host, it returns notEnrolled.
+// no such host, it returns the error notEnrolled.
 func findRemoved(c *cli.Connection, asked string, notEnrolled error) (client.Host, hoststore.Former, error) {
 	all := c.RemovedHosts()
 	reachable := map[statement.HostName]client.Host{}

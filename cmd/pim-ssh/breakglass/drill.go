@@ -146,8 +146,8 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags sessionFlags
 
 var errNotAdmin = errors.New("only an operator or an auditor can announce a drill")
 
-// cannotAnnounce reports whether announce failed for a reason that the user cannot fix by requesting a role or signing
-// again. Brokers under older rules refuse an announcement as invalid.
+// cannotAnnounce reports whether announcing a drill failed for a reason that the user cannot fix by requesting a role
+// or signing again. Brokers on an older rules version refuse an announcement as invalid.
 func cannotAnnounce(err error) bool {
 	kind := broker.KindOf(err)
 	return errors.Is(err, errNotAdmin) || kind == broker.Unavailable || kind == broker.Invalid

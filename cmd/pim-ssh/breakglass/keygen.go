@@ -69,7 +69,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			if err == nil {
 				err = writeKeyCard(env, name, file, key)
 			}
-			if err != nil { // remove partial files, as on a full USB stick, or a retry would find the name taken
+			if err != nil { // Remove partly written files, such as on a full USB stick. Otherwise a retry would find the name taken.
 				for _, path := range files {
 					os.Remove(path)
 				}

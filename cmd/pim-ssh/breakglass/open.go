@@ -113,7 +113,9 @@ func kitToOpen(ctx context.Context, env *cli.Env, host string, flags sessionFlag
 		names = append(names, flags.via)
 	}
 	k, err := newKit(ctx, env, names)
-	if errors.Is(err, errNoKnownHosts) && len(flags.keys) > 0 { // a user's new key cannot list hosts until it is in the policy
+	// Fall back to the key files if no hosts are known. A user with a new key cannot list hosts until that key is in
+	// the policy.
+	if errors.Is(err, errNoKnownHosts) && len(flags.keys) > 0 {
 		return kitFromKeys(ctx, env, host, flags.keys)
 	}
 	return k, err

@@ -65,7 +65,7 @@ func (s sheet) html() string {
 	return b.String() + svg(s.picture) + "</html>\n"
 }
 
-// svg renders a QR code as SVG. dark says which of its squares are black.
+// svg renders a QR code as SVG. A true element is a black square.
 func svg(dark [][]bool) string {
 	if len(dark) == 0 {
 		return ""

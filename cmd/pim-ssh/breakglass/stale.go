@@ -65,8 +65,7 @@ func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []stat
 	return found, unlisted, nil
 }
 
-// warnOfLeftOut warns about hosts that the existing kit in dir covers but its replacement k, which has only the named
-// hosts, does not.
+// warnOfLeftOut warns about hosts that the existing kit in dir covers, but that the new kit k omits.
 func (k kit) warnOfLeftOut(env *cli.Env, dir string) {
 	data, _ := readKitFile(dir, "known_hosts") // usually there is no kit yet
 	had := linesByHost(string(data))
@@ -89,8 +88,8 @@ func linesByHost(knownHosts string) map[statement.HostName]string {
 	return linesOf
 }
 
-// isIn reports whether the given known_hosts lines have exactly the host's keys and, unless h.addresses is nil, exactly
-// its addresses.
+// isIn reports whether the given known_hosts lines have exactly the host's keys and addresses. Addresses are not
+// compared if h.addresses is nil.
 func (h kitHost) isIn(lines string) bool {
 	var keys []statement.Key
 	var names []string
@@ -118,7 +117,8 @@ func (k kit) custodiansAreIn(printed string) bool {
 	return strings.Contains(printed, k.quorum())
 }
 
-// named returns one sentence, made of what and the first few hosts, or nil if there are no hosts.
+// named returns one sentence: the given text, followed by the first few host names. It returns nil if there are no
+// hosts.
 func named(what string, hosts []statement.HostName) []string {
 	const most = 10
 	if len(hosts) == 0 {

@@ -47,8 +47,8 @@ func (c *Connection) AdminUntil(admin statement.Admin) statement.Time {
 	return c.admin.until[admin]
 }
 
-// WhileAdmin caps life at the time left on the user's admin grant. It is for things that are valid only while the user
-// is an admin, such as a host's enrolment token.
+// WhileAdmin caps a lifetime at the time left on the user's admin grant. It is for things that are valid only while the
+// user is an admin, such as a host's enrolment token.
 func (c *Connection) WhileAdmin(admin statement.Admin, life statement.Seconds) statement.Seconds {
 	if until := c.AdminUntil(admin); until != 0 {
 		return max(1, min(life, until.Sub(c.Clock())))
@@ -63,7 +63,7 @@ func (c *Connection) CheckAdmin(admins ...statement.Admin) error {
 	return c.RequireAdmin(Denied("ask one of: "+List(c.Policy().Admins(admins[0])), "you are not an %s", words), admins...)
 }
 
-// RequireAdmin is like CheckAdmin, but returns otherwise if the user cannot request a suitable role either.
+// RequireAdmin is like CheckAdmin, but returns the given error if the user cannot request a suitable role either.
 func (c *Connection) RequireAdmin(otherwise error, admins ...statement.Admin) error {
 	err := broker.RequireAdmin(c.Policy(), c.Person(), otherwise, admins...)
 	if _, eligible := c.Policy().AdminRoleFor(c.Person(), admins...); err != nil && eligible && c.admin.unread != nil {

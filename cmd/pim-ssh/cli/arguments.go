@@ -123,8 +123,8 @@ func CommandWords(cmd *cobra.Command) string {
 	return strings.TrimPrefix(cmd.CommandPath(), "pim-ssh ")
 }
 
-// DidYouMean returns ": did you mean X?" if one of the words is similar to typed, and "" otherwise. It prefers a word
-// that differs only by a domain suffix.
+// DidYouMean returns ": did you mean X?" if one of the words is similar to what the user typed, and "" otherwise. It
+// prefers a word that differs only by a domain suffix.
 func DidYouMean(typed string, words []string) string {
 	if slices.Contains(words, typed) {
 		return ""

@@ -112,8 +112,8 @@ func completeNames(cmd *cobra.Command, env *Env) {
 	}
 }
 
-// CompleteIDs completes the IDs of the requests that list returns, or the IDs of their grants if the word begins with
-// "g". It never shows text that users wrote.
+// CompleteIDs completes the IDs of the requests from the list callback, or the IDs of their grants if the typed word
+// begins with "g". It never shows text that users wrote.
 func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Request, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var found []cobra.Completion

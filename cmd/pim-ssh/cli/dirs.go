@@ -62,7 +62,7 @@ func (e *Env) RuntimeDir() (string, error) {
 }
 
 func (e *Env) runtimePath() string {
-	// Ignore the variable after sudo -E, when it still names the invoking user's directory.
+	// Ignore XDG_RUNTIME_DIR after sudo -E, when it still names the invoking user's directory.
 	if dir := e.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(dir) && (e.CheckOwnHome() == nil || ownerOf(dir) == 0) {
 		return filepath.Join(dir, programDir)
 	}

@@ -24,7 +24,7 @@ type Env struct {
 	Random         io.Reader
 	UID            int
 	Windows        bool   // running on Windows, where Getenv is a WindowsEnvironment
-	OtherHome      bool   // on Windows, HOME (which is ~ in ssh's Include) differs from the user's profile folder
+	OtherHome      bool   // OtherHome is set on Windows if HOME is not the user's profile folder. ssh expands ~ in an Include to HOME.
 	HostAgent      string // socket of the pim-hostd on this machine, for pim-ssh sudo
 	LookupHost     func(ctx context.Context, name string) (addresses []string, err error)
 
@@ -38,10 +38,11 @@ type Env struct {
 	Quiet   bool
 	Verbose bool
 	NoInput bool
-	Archive string // --archive
+	Archive string // the archive's location, from the --archive flag
 
-	Profile   string // --profile, or else PIM_SSH_PROFILE; "" if neither is set
-	StateHome string // overrides XDG_STATE_HOME, to inspect a deployment joined under a different value
+	Profile string // --profile, or else PIM_SSH_PROFILE; "" if neither is set
+	// StateHome overrides XDG_STATE_HOME, to inspect a deployment that was joined while the variable had another value.
+	StateHome string
 
 	SigningKey string // --key, a key name that keys.Finder understands
 
@@ -108,7 +109,8 @@ func (e *Env) Confirm(ctx context.Context, card term.Card) error {
 	return e.Agree(ctx, card, false, "sign and submit it?", Invalid("", "nothing was signed"))
 }
 
-// Agree shows a card and asks the question, unless yes is set. It returns ifNo if the user declines.
+// Agree shows a card and asks the user to confirm, unless --yes was given. It returns the error ifNo if the user
+// declines.
 func (e *Env) Agree(ctx context.Context, card term.Card, yes bool, question string, ifNo error) error {
 	if yes {
 		e.Term.StderrCard(card)

@@ -82,7 +82,7 @@ var ErrProviderDown = errors.New("is down or cannot be reached")
 // ErrInterrupted is the cancellation cause of a command's context after Ctrl-C.
 var ErrInterrupted = errors.New("interrupted")
 
-// Interrupted is the error of a command that Ctrl-C stopped. While is the error of the operation that was in progress.
+// Interrupted is the error of a command that Ctrl-C stopped. It wraps the error of the operation that was in progress.
 type Interrupted struct{ While error }
 
 func (e *Interrupted) Error() string { return ErrInterrupted.Error() }

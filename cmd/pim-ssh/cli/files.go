@@ -50,7 +50,7 @@ func (e *Env) LockFile(ctx context.Context, path string) (io.Closer, error) {
 		if !isBusy {
 			return lock, nil
 		}
-		_ = lock.Close() // nothing was written
+		_ = lock.Close() // nothing was written, so a close error does not matter
 		if attempt == 0 {
 			e.Term.Warn("waiting for another pim-ssh command to finish editing %s", path)
 		}

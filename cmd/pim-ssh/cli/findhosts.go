@@ -80,9 +80,8 @@ func (e *Env) IsLargeFleet() bool {
 	return err == nil && hoststore.ReadProgress(dir).IsLarge
 }
 
-// HostWords returns the names and labels (KEY=VALUE) that start with a prefix, of the hosts that match a filter. They are
-// suggestions: in a large fleet they come from a broker, unverified. In a small one it asks a broker only if no saved
-// host has such a word.
+// HostWords suggests host names and labels (KEY=VALUE) that start with prefix, among the hosts that match filter. In a
+// large fleet they come from a broker, unverified. In a small fleet, a broker is asked only if no saved host matches.
 func (c *Connection) HostWords(ctx context.Context, filter api.HostFilter, prefix string) (names, labels []string) {
 	if !c.IsLargeFleet() {
 		names, labels = c.savedHostWords(filter, prefix)

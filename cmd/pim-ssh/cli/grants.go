@@ -23,12 +23,11 @@ func (c *Connection) SeesEverything() bool {
 	return c.Oversees() || c.Policy().MayBe(statement.Operator, c.Person())
 }
 
-// PrintEnded prints the grants that a change has ended, by comparing the current grants with before. It returns the
-// current grants.
+// PrintEnded prints which of the given grants have ended since they were fetched. It returns the current grants.
 func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []api.GrantView {
 	now, err := c.UnverifiedGrants(ctx)
 	if err != nil {
-		return nil // for example, the user has blocked their own key
+		return nil // the call can fail because the user has just blocked their own key
 	}
 
 	continues := map[broker.GrantID]bool{}

@@ -37,8 +37,8 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 	return lines, nil
 }
 
-// maxPromptLength is the length from which a word is treated as a join code that has lost its beginning, and not as
-// part of a pasted prompt or command.
+// maxPromptLength tells pasted shell prompts from damaged join codes. A word this long or longer is treated as a join
+// code that has lost its beginning.
 const maxPromptLength = 40
 
 // splitLines groups words into candidate join codes, and always returns at least one. It rejoins a code that email or a

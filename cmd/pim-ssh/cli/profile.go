@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// ProfileVariable chooses the profile when --profile does not, and for plain ssh.
+	// ProfileVariable is the environment variable that selects the profile for plain ssh, and when --profile is not
+	// given.
 	ProfileVariable = "PIM_SSH_PROFILE"
 	// DefaultProfile is the profile of a user who names none.
 	DefaultProfile = "default"

@@ -77,8 +77,8 @@ pim-ssh account whoami shows the ID), never from the folder or from the person w
 	return cmd
 }
 
-// withFolder opens and verifies an evidence folder, and calls use if it is intact. Otherwise it lists the damaged files
-// and returns an error.
+// withFolder opens and verifies an evidence folder, and passes it to the callback if it is intact. Otherwise it lists
+// the damaged files and returns an error.
 func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) error {
 	if id == "" {
 		return cli.Usage(whereFrom, "--deployment is required: without the deployment's ID, a folder proves nothing")

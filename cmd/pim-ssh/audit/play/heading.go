@@ -29,8 +29,10 @@ type heading struct {
 	Until           statement.Time        `json:"until,omitzero"` // end time of the last chunk that was read
 	recording.Begin `json:",embed"`
 
-	isOpened   bool   // whether the recording's Begin event has been read
-	asRecorded string // the command in the Begin event; the audit log quotes a sudo command differently and truncates it
+	isOpened bool // whether the recording's Begin event has been read
+	// asRecorded is the command as the recording has it. The audit log's copy of a sudo command is quoted differently
+	// and may be truncated.
+	asRecorded string
 
 	Verdict verdict.Verdict `json:"verdict,omitzero"` // set once the recording has been read
 }

@@ -39,8 +39,8 @@ func ReadIdentities(ctx context.Context, env *cli.Env, paths []string) (all []ag
 	return all, nil
 }
 
-// decrypted decrypts a passphrase-protected key file, calling ask for the passphrase. It returns unencrypted data
-// unchanged.
+// decrypted decrypts a passphrase-protected key file, and gets the passphrase from the callback. It returns unencrypted
+// data unchanged.
 func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, error) {
 	var sealed io.Reader = bytes.NewReader(data)
 	if armored := bytes.TrimSpace(text.Decode(data)); bytes.HasPrefix(armored, []byte(armor.Header)) {

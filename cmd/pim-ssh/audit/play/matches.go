@@ -14,7 +14,7 @@ import (
 
 // Limits of what Search keeps. It still verifies and counts the rest.
 const (
-	maxMatched      = 100 // recordings
+	maxMatched      = 100 // matching recordings
 	maxMatchedLines = 5   // matching lines per recording
 )
 

@@ -33,7 +33,7 @@ func (o *otherKeys) add(r verify.Remark, identities []age.Identity) bool {
 	return true
 }
 
-// sentence says how many chunks, out of all, could not be decrypted, and who their recipients were.
+// sentence says how many of the chunks could not be decrypted, and which keys they were encrypted to.
 func (o *otherKeys) sentence(all uint64) string {
 	opens := fmt.Sprintf("cannot decrypt %d", o.pieces)
 	if o.pieces == all {

@@ -43,11 +43,11 @@ type Excerpt struct {
 // strings are untrusted, although frames and lines contain only visible runes.
 type Page struct {
 	Verdict    Verdict
-	Recordings []Listed // the first maxRecordings
+	Recordings []Listed // at most maxRecordings entries
 	Unlisted   int
 
 	Frames   []Frame       // none for a recording without a terminal
-	NextFrom time.Duration // the Excerpt.From that continues after Frames; 0 if all frames fitted
+	NextFrom time.Duration // where the next page of frames starts; 0 if there is none
 	Length   time.Duration
 
 	Lines    []Line

@@ -67,7 +67,7 @@ func (m matcher) find(l *line) int {
 // around returns the match that find reported at the given index, with some context on each side.
 func (m matcher) around(text string, at int) string {
 	if lower := strings.ToLower(text); len(lower) != len(text) {
-		text = lower // at is an index into the lower-cased text
+		text = lower // Use the lower-cased text, because the match's offset refers to it.
 	}
 	return strings.ToValidUTF8(text[max(0, at-excerpt):min(len(text), at+len(m.wanted)+excerpt)], "")
 }

@@ -54,8 +54,8 @@ func (s state) with(r verify.Remark) state {
 	return s
 }
 
-// maxRepeated is how many remarks are repeated next to the final verdict. The first maxRepeated faults are always
-// repeated, even if other remarks have used up the limit.
+// maxRepeated limits how many remarks are printed again with the final verdict. Faults have their own limit of the same
+// size, so that other remarks cannot crowd them out.
 const maxRepeated = 200
 
 // verdictJSON is the last line of -o json.
@@ -114,7 +114,9 @@ func NewShow(env *cli.Env, o Options) *Show {
 func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) error {
 	if !a.IsRecorded() && len(a.Recordings) == 0 {
 		s.NotRecorded++
-		s.AddReasons(a.Verdict().Reasons...) // a missing host report could hide a recorded sudo run
+		// Keep the verdict's reasons even without recordings, because a missing host report could hide a recorded sudo
+		// run.
+		s.AddReasons(a.Verdict().Reasons...)
 		return nil
 	}
 
@@ -122,7 +124,8 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 		s.byLabel++
 	}
 	for _, r := range a.Verdict().Reasons {
-		if r.Code == hostverify.HostsUnknown { // every other reason is added below, through its remark
+		// Add only HostsUnknown here. Every other reason has a matching remark, and is added with it below.
+		if r.Code == hostverify.HostsUnknown {
 			s.AddReasons(r)
 		}
 	}
@@ -206,7 +209,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	return s.view.end(summed)
 }
 
-// add is Verdict.And without copying the reasons each time.
+// add merges v into the overall verdict, like Verdict.And but without copying all reasons each time.
 func (s *Show) add(v verdict.Verdict) {
 	s.Verdict.State = verdict.Verdict{State: s.Verdict.State}.And(verdict.Verdict{State: v.State}).State
 	s.Verdict.Reasons = append(s.Verdict.Reasons, v.Reasons...)
@@ -226,7 +229,7 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 		}
 
 		switch {
-		case r.VerifiedUpTo != 0: // the verdict's text already says that something is still open
+		case r.VerifiedUpTo != 0: // Print no note, because the final verdict already says that something is still open.
 		case s.options.Search != "" && r.Code == hostverify.Running:
 			s.folded++
 		case len(s.repeated) < maxRepeated || (r.State == verdict.Failed && s.Faults <= maxRepeated):
@@ -255,7 +258,7 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 		where = fmt.Sprintf("%s, %s on %s, recording %s", where, r.Session, r.Host, shortID(r.Recording))
 	}
 	switch isLocked := s.locked.add(r, s.options.Identities); {
-	case s.options.Search != "" && isLocked: // the verdict summarises chunks that could not be decrypted
+	case s.options.Search != "" && isLocked: // Print no note, because the final verdict counts the chunks that could not be decrypted.
 	case s.options.Search != "" && (r.Kind == verify.Running || r.Kind == verify.Elsewhere):
 		s.folded++
 	case len(s.repeated) < maxRepeated || (r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated):
@@ -289,10 +292,10 @@ func shortGrant(id string) string {
 func shortID(id statement.RecordingID) string { return string(id[:min(len(id), 8)]) }
 
 // Finish repeats the remarks and prints the verdict. They go to standard error, so that filtering the output cannot
-// hide them. failed is the error that made the caller stop early, if any. Finish returns an error if any fault was
-// found.
+// hide them. Its argument is the error that made the caller stop early, if any. Finish returns an error if any fault
+// was found.
 func (s *Show) Finish(failed error) error {
-	if failed != nil && errors.Is(failed, s.options.errNoKey) { // nothing has been played
+	if failed != nil && errors.Is(failed, s.options.errNoKey) { // without a key nothing was played, so print no verdict
 		return failed
 	}
 
@@ -337,7 +340,7 @@ func (s *Show) Finish(failed error) error {
 // Verdict is the result that play reports when it finishes.
 type Verdict struct {
 	State   verdict.State
-	Text    string // begins with the state; empty if Err states the verdict, or if there is no verdict
+	Text    string // Text is the verdict as a sentence. It is empty if there is no verdict, or if Err already states it.
 	Err     error  // set if there is a fault or nothing to show
 	Notes   []string
 	Remarks []string // faults and other remarks, limited by maxRepeated; they may quote hosts and brokers

@@ -108,7 +108,7 @@ func (p *player) event(ctx context.Context, e recording.Event) error {
 	return cmp.Or(p.screen.Flush(), p.textView.event(ctx, e), p.out.Flush())
 }
 
-// wait draws the output so far, and pauses until the next event, whose time in the recording is at.
+// wait draws the output so far, and pauses until the given time in the recording.
 func (p *player) wait(ctx context.Context, at time.Duration) error {
 	p.due += time.Duration(float64(min(max(at-p.at, 0), p.options.Idle)) / cmp.Or(p.options.Speed, 1))
 	p.at = max(p.at, at)

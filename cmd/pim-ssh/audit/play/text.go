@@ -45,7 +45,7 @@ func (p printer) print(margin, text string) {
 	for _, part := range parts {
 		part = margin + strings.ReplaceAll(part, `\\`, `\`) + "\r\n"
 		if len(part) > p.out.Available() {
-			p.out.Flush() // flush early, because a write to a cast must not split a rune
+			p.out.Flush() // Flush before the buffer fills, so that no rune is split across two asciicast events.
 		}
 		p.out.WriteString(part)
 		// A heading quotes an untrusted command, which must not wrap into what looks like a new line from pim-ssh.
@@ -67,7 +67,7 @@ func warn(env *cli.Env, lines []string) {
 type headingJSON struct {
 	Type     string `json:"type"` // always "recording"
 	*heading `json:",embed"`
-	State    state `json:"state,omitzero"` // only in a list
+	State    state `json:"state,omitzero"` // set only with --list
 }
 
 type lineJSON struct {

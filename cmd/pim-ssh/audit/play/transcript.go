@@ -17,7 +17,7 @@ const (
 	output      stream = "output"
 	errorOutput stream = "error"
 	input       stream = "input"
-	note        stream = "note" // about a transfer, or the rest of a long command
+	note        stream = "note" // describes a file transfer, or gives a truncated command in full
 )
 
 // line is a line of a recording. Its text may be hostile.

@@ -14,10 +14,10 @@ import (
 
 // change is one change that was left behind on a host. The host reports it at the end of each grant that was open.
 type change struct {
-	At         statement.Time // when it was first reported
+	At         statement.Time // when the change was first reported
 	What       string
 	Hosts      []statement.HostName
-	Root, Rest []string // the users who may have made the change, with and without root access
+	Root, Rest []string // users who may have made the change: Root had root access, Rest did not
 
 	grants map[string]bool // for each grant ID, whether the change may have been made under that grant
 }
@@ -25,7 +25,7 @@ type change struct {
 // addChanges makes one row of each change, however many grants and hosts it was reported for.
 func (p *page) addChanges() {
 	grants := map[string]*summary.Access{}
-	for _, row := range p.residue { // the grant may have ended just before the period
+	for _, row := range p.residue { // Take grants from the change reports too, because a grant may have ended just before the period.
 		grants[row.Report().Grant] = &summary.Access{Person: row.Person, Role: row.Role}
 	}
 	for _, a := range p.Accesses {
@@ -55,7 +55,9 @@ func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change
 		}
 		for _, what := range describeChanges(found) {
 			key := [2]string{row.Actor, what}
-			if c := latest[key]; c == nil || grants[report.Grant].From >= c.At { // a later grant saw it happen again
+			// Count a new change if it is the first of its kind, or if this grant began after the previous one was
+			// reported.
+			if c := latest[key]; c == nil || grants[report.Grant].From >= c.At {
 				latest[key] = &change{At: row.When(), What: what, Hosts: []statement.HostName{report.Host}, grants: map[string]bool{}}
 				all = append(all, latest[key])
 			}

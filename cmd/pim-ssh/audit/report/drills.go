@@ -15,7 +15,7 @@ import (
 // drill is a test of break-glass on one or more hosts.
 type drill struct {
 	At             statement.Time
-	By, Custodians string // empty if nobody announced it
+	By, Custodians string // empty if the drill was not announced
 	Hosts          []statement.HostName
 	Silent         []statement.HostName // hosts that reported no result
 	Failures       []string
@@ -27,7 +27,7 @@ type drill struct {
 // Passed returns the number of hosts on which the drill passed.
 func (d *drill) Passed() int { return len(d.Hosts) - len(d.Silent) - len(d.Failures) }
 
-// announcement is one host's part of a drill.
+// announcement tracks an announced drill on one host.
 type announcement struct {
 	drill      *drill
 	at, result statement.Time

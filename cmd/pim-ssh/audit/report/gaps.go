@@ -13,11 +13,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// coverage gives the sizes of the gaps that package reader has found.
+// coverage summarises the gaps in the audit log during the period.
 type coverage struct {
 	Hosts, Complete int
-	OfLog           *lack   // nil unless a gap concerns every host
-	OfHosts         []*lack // the largest first
+	OfLog           *lack   // gaps that affect every host; nil if there are none
+	OfHosts         []*lack // gaps by host, largest first
 	Further         int     // number of the verdict's reasons that are unrelated to these gaps
 	isUnchecked     bool    // archived events were lost or not read
 }
@@ -31,7 +31,9 @@ type lack struct {
 	size      statement.Seconds // total length of the gaps within the period
 	until     statement.Time    // end of the gaps counted so far, so that overlaps count only once
 	isUnknown bool              // whether a gap's start or end is unknown
-	isFormer  bool              // the host left before the period; a pool's host can still enrol again by itself
+	// isFormer is set if the host left before the period. Such a host can still enrol again by itself if it is in a
+	// pool.
+	isFormer bool
 }
 
 // Size says how much of the period is missing.

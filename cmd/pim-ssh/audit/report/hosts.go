@@ -15,19 +15,19 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// host collects the reports of one host name, which several machines may have used in turn.
+// host collects the reports for one host name. Several machines may have had that name at different times.
 type host struct {
 	Name     statement.HostName
 	Mode     statement.Mode
 	Reported statement.Time    // when the host reported Mode
-	Findings []string          // the findings in the same report
+	Findings []string          // the problems that the host reported with its mode
 	Observed statement.Seconds // time spent in observe mode during the period
-	Released statement.Time    // when it last stopped enforcing in the period
+	Released statement.Time    // when the host last stopped enforcing in the period
 	Left     statement.Time
 	IsSilent bool
 
 	enrolled   statement.Time
-	logged     statement.Time // when the brokers logged the report of Mode, by their clock
+	logged     statement.Time // when the brokers logged the host's mode, by their own clock
 	concern    int            // sort key; the table lists the highest first
 	privileges []string
 	announced  *announcement // the announced drill, until the host reports its result
@@ -37,7 +37,7 @@ type host struct {
 type fleet struct {
 	Count                                 int
 	Enforcing, Observing, Silent, Removed []statement.HostName
-	Interrupted                           []statement.HostName // the hosts in Enforcing that stopped enforcing for a while
+	Interrupted                           []statement.HostName // enforcing hosts that stopped enforcing for part of the period
 	Exceptions                            []*host
 	Others                                []statement.HostName
 }

@@ -16,7 +16,7 @@ import (
 // leaver is a user or workload identity that was blocked or removed in the period.
 type leaver struct {
 	Name     statement.Person
-	CutOff   statement.Time // zero if they could still request access at the end of the period
+	CutOff   statement.Time // when the user lost all access; zero if they still had some at the period's end
 	LastUsed statement.Time
 	History  []incident
 
@@ -24,7 +24,7 @@ type leaver struct {
 	isRemoved  bool
 	isRestored bool     // CutOff is the time of a restore
 	cause      string   // who signed the last block, and why
-	providers  []string // the identity providers that the last block covered; "" means keys
+	providers  []string // identity providers covered by the last block; "" stands for SSH keys
 }
 
 // noteBlock notes that keys or an SSO identity were blocked or unblocked.
@@ -39,7 +39,8 @@ func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
 
 	id := block.Of
 	name := block.Of
-	if block.Subject != "" { // block.Of is only a label chosen by the signer, and several users can share it
+	// Identify the user by SSO subject. block.Of is only a label that the signer chose, and several users can share it.
+	if block.Subject != "" {
 		what = fmt.Sprintf("subject %s at %s", block.Subject, block.Issuer)
 		owner, _ := m.policy().SubjectOwner(block.Issuer, block.Subject)
 		name = cmp.Or(owner, name)

@@ -19,21 +19,21 @@ const leadIn = 2 * statement.Day
 // months accumulates the data for a report's period, which is one month or one quarter.
 type months struct {
 	Name         string // "December 2026" or "Q4 2026"
-	Span         string // since and until in words
+	Span         string // the period's start and end, as text
 	since, until statement.Time
 	Now          statement.Time
 	chain        policy.Chain
 	revision     uint64         // the newest policy revision that an event has named
 	adopted      statement.Time // when the period's latest revision was adopted
 
-	Events      int // counts rows, so each report in a batch counts separately
+	Events      int // number of events, counting each report in a batch separately
 	Ran         int
-	Summed      int // sudo runs in Ran that exceeded a daily budget and were logged without commands
+	Summed      int // sudo runs logged without their commands, because they exceeded a daily budget
 	Emergencies int
 	Sessions    int // break-glass and console sessions, excluding drills
 	Blocks      int
 	Adoptions   int // policy revisions adopted
-	Unchecked   int // incomplete checks for changes left behind
+	Unchecked   int // how many checks for changes left behind were incomplete
 	Last        statement.Time
 
 	ByProvider     []statement.Person // the eligible directory groups and workload identities
@@ -108,8 +108,7 @@ func (m *months) end() statement.Time { return min(m.until-1, max(m.Now, m.Last)
 
 func (m *months) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
 
-// closeDays appends the current number of standing privileges to standingByDay, for each day before day that has no
-// value yet.
+// closeDays fills in standingByDay with the current number of standing privileges, up to but excluding the given day.
 func (m *months) closeDays(day int) {
 	for len(m.standingByDay) < day {
 		sum := 0

@@ -78,8 +78,8 @@ func (m *months) addAccess(a *summary.Access) {
 	}
 }
 
-// adopt notes the eligibility and the users that end with a new revision, and returns the revision's row for the
-// report.
+// adopt processes a newly adopted policy revision: it notes removed users and ended eligibility, and returns the
+// revision's row for the report.
 func (m *months) adopt(e *event.PolicyAdopted) revision {
 	m.Adoptions++
 	r := revision{At: e.At, Number: e.Revision}
@@ -105,7 +105,7 @@ func (m *months) adopt(e *event.PolicyAdopted) revision {
 	return r
 }
 
-// signersOf names the signers of revision doc. before is the previous revision, or nil if doc is the first.
+// signersOf names the signers of revision doc. The first argument is the previous revision, or nil if there is none.
 func signersOf(before, doc *policy.Document, proof statement.Proof) string {
 	if before == nil {
 		before = doc

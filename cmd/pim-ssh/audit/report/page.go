@@ -24,9 +24,9 @@ type page struct {
 	Deployment statement.Hash
 	Revision   uint64
 	All        roleCounts
-	Roles      []*roleCounts // those that give root first, then the most used
+	Roles      []*roleCounts // roles that give root come first, then the most used
 	Uses       []*use
-	Unreviewed int // how many of Unapproved have no review
+	Unreviewed int // number of emergency grants and sessions without a review
 	Changes    []*change
 	Leavers    []*leaver
 	CutOff     []string

@@ -72,8 +72,8 @@ func appendNew[T comparable](list []T, values ...T) []T {
 	return list
 }
 
-// noteEligible notes who was eligible for each role under a revision. It covers the time from the revision's adoption,
-// or from the start of the period, to until.
+// noteEligible notes who was eligible for each role while a revision was in force. That time begins with the revision's
+// adoption or the start of the period, and ends at the given time.
 func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 	for name, role := range doc.Roles {
 		r := m.role(name)
@@ -190,7 +190,8 @@ func (m *months) countUse(row summary.Event) {
 	case statement.SessionOpened:
 	case statement.CommandRan:
 		program, _, _ := strings.Cut(report.Command, " ")
-		if strings.HasPrefix(program, "(") { // not a command, but the host's explanation of why it is unknown
+		// Text in parentheses is the host's explanation of why the command is unknown, so keep all of it.
+		if strings.HasPrefix(program, "(") {
 			program = report.Command
 		}
 		m.commands[program+" as "+string(report.Account)]++
@@ -207,7 +208,8 @@ func (m *months) countUse(row summary.Event) {
 		return
 	}
 	m.useOf(row.Person, row.Role).Ran += runs
-	if row.Report().What != statement.ReportsSummed { // a summary's time is later than the runs that it counts
+	// Summed reports do not count as the last use, because they are dated later than the sudo runs that they count.
+	if row.Report().What != statement.ReportsSummed {
 		m.lastUsed[row.Person] = max(m.lastUsed[row.Person], row.When())
 	}
 }
@@ -223,7 +225,7 @@ func (r *roleCounts) Users() []statement.Person {
 	return slices.DeleteFunc(users, func(user statement.Person) bool { return r.uses[user].Grants == 0 })
 }
 
-// UnapprovedUsers returns those of Users who had a grant without approval.
+// UnapprovedUsers returns the users who were granted the role without approval.
 func (r *roleCounts) UnapprovedUsers() []statement.Person {
 	return slices.DeleteFunc(r.Users(), func(user statement.Person) bool { return r.uses[user].Unapproved == 0 })
 }

@@ -21,17 +21,19 @@ import (
 
 // privilege is a standing privilege that a host reported, as `standing -o json` prints it.
 type privilege struct {
-	Host       statement.HostName  `json:"host"`
-	Kind       hostprivileges.Kind `json:"kind"`
-	Subject    string              `json:"subject"`
-	Detail     string              `json:"detail"`
-	Since      string              `json:"since,omitzero"` // a date; if Seen is set, the date when the host first noticed it
-	Seen       bool                `json:"seen,omitzero"`
-	Used       string              `json:"used,omitzero"` // a date
-	Void       bool                `json:"void"`          // has no effect while the host enforces
-	BreakGlass bool                `json:"break_glass"`
-	Instead    string              `json:"instead,omitzero"` // the request that would replace it
-	ReportedAt statement.Time      `json:"said"`             // when the host reported it
+	Host    statement.HostName  `json:"host"`
+	Kind    hostprivileges.Kind `json:"kind"`
+	Subject string              `json:"subject"`
+	Detail  string              `json:"detail"`
+	// Since is the date when the privilege began. If Seen is set, it is only the date when the host first noticed the
+	// privilege.
+	Since      string         `json:"since,omitzero"`
+	Seen       bool           `json:"seen,omitzero"`
+	Used       string         `json:"used,omitzero"` // date of last use
+	Void       bool           `json:"void"`          // has no effect while the host enforces
+	BreakGlass bool           `json:"break_glass"`
+	Instead    string         `json:"instead,omitzero"` // a request command that could replace the privilege
+	ReportedAt statement.Time `json:"said"`             // when the host reported the privilege
 
 	read hostprivileges.Privilege
 }
@@ -43,9 +45,9 @@ func maxReportAge(doc *policy.Document) statement.Seconds {
 	return min(max(silence, statement.Day+3600), 2*statement.Day)
 }
 
-// parsePrivilege parses an item of a host's report. It accepts the claim that the privilege is void only if enforcement
-// could have disabled it: the host must be enforcing, and a sudo rule must not be in /run/pim-ssh, which holds the
-// rules of grants.
+// parsePrivilege parses an item of a host's report. The host may mark a privilege as void, meaning disabled by pim-ssh.
+// That mark is ignored if the host is not enforcing, or if the privilege is a sudo rule in /run/pim-ssh, where the
+// rules of grants are kept.
 func parsePrivilege(item string, mode statement.Mode) privilege {
 	read := hostprivileges.ParseItem(item)
 	return privilege{Kind: read.Kind, Subject: read.Subject, Detail: read.MarkedDetail(), Since: dayOf(read.Since),
@@ -184,7 +186,9 @@ func (s reported) printGaps(c *cli.Connection) {
 func (s reported) check() error {
 	n := 0
 	for _, p := range s.privileges {
-		if p.counts() && p.Kind != hostprivileges.KindAcceptedAgent { // an accepted cloud agent's permissions are managed in the cloud
+		// Do not count a cloud provider's agent that host.yaml accepts, because its permissions are managed in the
+		// cloud.
+		if p.counts() && p.Kind != hostprivileges.KindAcceptedAgent {
 			n++
 		}
 	}

@@ -25,9 +25,9 @@ type exception string
 
 // The closed set of exceptions.
 const (
-	exceptionActive     exception = "active"     // the stewards approved it in advance for some users
-	exceptionUnapproved exception = "unapproved" // every eligible user gets it without approval
-	exceptionEmergency  exception = "emergency"  // like unapproved, but reviewed afterwards
+	exceptionActive     exception = "active"     // the stewards approved the role in advance for some users
+	exceptionUnapproved exception = "unapproved" // every eligible user gets the role without approval
+	exceptionEmergency  exception = "emergency"  // granted without approval, but reviewed afterwards
 )
 
 // standingJSON is one line of `standing -o json`.
@@ -38,7 +38,7 @@ type standingJSON struct {
 	People    []statement.Person `json:"people"` // the users that Who expands to
 	Hosts     string             `json:"hosts"`
 	From      statement.Time     `json:"from,omitzero"`
-	Until     statement.Time     `json:"until,omitzero"` // zero if it never expires
+	Until     statement.Time     `json:"until,omitzero"` // zero if the exception never expires
 	Signed    string             `json:"signed"`         // the credential that must sign the request; see signedBy
 	Gives     []string           `json:"gives"`
 }
@@ -231,8 +231,8 @@ func signedBy(role policy.Role) string {
 	return signedWithAnyKey
 }
 
-// withWorkloads returns the SIGNED BY text for the names in who. Users need the credential forUsers, while workload
-// identities need only their token.
+// withWorkloads returns the text of the SIGNED BY column for the given names. Users need the credential that forUsers
+// describes, while workload identities need only their token.
 func withWorkloads(doc *policy.Document, who []policy.Name, forUsers string) string {
 	workloads := 0
 	for _, name := range who {

@@ -99,8 +99,8 @@ func (s style) classes() string {
 	return strings.Join(words, " ")
 }
 
-// nearest returns the one of the 16 basic colours that is closest to a style's colour parameters. It returns none if
-// params is empty.
+// nearest returns the closest of the 16 basic colours to a style's colour parameters. If params is empty, it returns
+// its second argument.
 func nearest(params string, none int) int {
 	var n []int
 	for param := range strings.FieldsFuncSeq(params, func(r rune) bool { return r == ';' }) {

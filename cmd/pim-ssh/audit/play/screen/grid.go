@@ -13,7 +13,7 @@ const (
 
 // cell is one column of a row. The zero cell is blank.
 type cell struct {
-	r, mark rune // mark is a combining mark; r is rightHalf in the second column of a wide rune
+	r, mark rune // r is the character, or rightHalf in the second column of a wide character. mark is its combining mark, if any.
 	style   style
 }
 
@@ -41,7 +41,7 @@ type grid struct {
 	finish      func(row) // called with each row that leaves the main screen
 }
 
-// reset passes the screen's rows to finish, and then empties it.
+// reset emits the screen's rows through s.finish, and then empties the screen.
 func (s *grid) reset(columns, rows int) {
 	if s.main != nil {
 		s.finishRows(s.main)
@@ -143,7 +143,8 @@ func (s *grid) scrollUp(n int) {
 	s.shiftRows(s.top, -n)
 }
 
-// shiftRows moves the rows between from and the bottom of the scrolling region down by n, or up if n is negative.
+// shiftRows moves rows down by n, or up if n is negative. It affects the given row and those below it in the scrolling
+// region.
 func (s *grid) shiftRows(from, n int) {
 	if from >= s.top && from <= s.bottom {
 		shift(s.rows[from:s.bottom+1], n)
@@ -267,8 +268,8 @@ func (s *grid) eraseRow(part, x int) {
 	}
 }
 
-// eraseScreen erases part or all of the screen. Before it clears the whole main screen, it passes the rows to finish so
-// that they are not lost.
+// eraseScreen erases part or all of the screen. Before it clears the whole main screen, it emits the rows through
+// s.finish so that they are not lost.
 func (s *grid) eraseScreen(part, x int) {
 	switch {
 	case part == whole || (part == afterCursor && s.at == position{}):

@@ -9,7 +9,7 @@ import (
 type Line struct {
 	Text   string
 	Gone   bool // the text was overwritten or erased, or was inside an invisible escape sequence
-	Broken bool // the line was too long, and continues in the next line that is not Gone
+	Broken bool // the line was split for length; the next Line without Gone set continues it
 }
 
 // Limits in runes.

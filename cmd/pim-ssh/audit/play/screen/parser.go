@@ -20,7 +20,7 @@ type control struct {
 	params string
 }
 
-// number returns parameter i, capped at MaxColumns. It returns otherwise if the parameter is missing or 0.
+// number returns parameter i, capped at MaxColumns, or the given default if the parameter is missing or 0.
 func (c control) number(i, otherwise int) int {
 	for text := range strings.SplitSeq(c.params, ";") {
 		i--

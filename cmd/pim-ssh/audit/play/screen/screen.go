@@ -73,8 +73,9 @@ func (s *Screen) Flush() error {
 	return s.Draw()
 }
 
-// replace overwrites the previously drawn lines with the finished lines, followed by live. It turns off line wrapping
-// while it writes: if the terminal considered a line wider than we do, the overflow would appear without a margin.
+// replace overwrites the previously drawn lines with the finished lines and then the given live lines. It turns off
+// line wrapping while it writes: if the terminal considered a line wider than we do, the overflow would appear without
+// a margin.
 func (s *Screen) replace(live []string) {
 	lines := append(s.finished, live...)
 	same := 0
