@@ -59,7 +59,7 @@ func readKeys(argument string, skip func(error)) ([]policyfile.PublicKey, error)
 // KeyNamed returns a function that matches the keys that an argument names. The argument may be a fingerprint, a
 // passkey, or anything that PublicKeys accepts.
 func KeyNamed(argument string) func(statement.Key) bool {
-	keys, _ := PublicKeys(argument) // returns no keys for a fingerprint
+	keys, _ := PublicKeys(argument) // If the argument is a fingerprint, PublicKeys fails and keys stays empty.
 	if passkey, err := policyfile.ParsePasskey(argument); err == nil {
 		keys = append(keys, passkey)
 	}

@@ -17,7 +17,7 @@ import (
 type Refusal struct {
 	At      statement.Time `json:"at"`
 	Command string         `json:"command"`
-	About   string         `json:"about"` // a role with its scope, an id, or nothing
+	About   string         `json:"about"` // the command's first argument: ROLE@SCOPE, an ID, or ""
 	Kind    broker.Kind    `json:"kind"`
 	Message string         `json:"message"`
 	Hint    string         `json:"hint"`

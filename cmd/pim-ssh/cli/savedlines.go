@@ -51,7 +51,7 @@ func (s SavedLines) Save(name string, line invite.Line) error {
 
 // Forget deletes a join code that has been used or has expired.
 func (s SavedLines) Forget(name string) {
-	_ = atomicfile.RemoveNoSync(s.path(name)) // a used or expired code is harmless if it stays
+	_ = atomicfile.RemoveNoSync(s.path(name)) // Ignore errors: a leftover join code is harmless once it is used or expired.
 }
 
 // Names returns the names under which join codes are saved.

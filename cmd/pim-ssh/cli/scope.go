@@ -17,7 +17,8 @@ func RoleAndScope(role statement.RoleName, hosts []statement.HostName, labels ma
 	return strings.TrimSuffix(string(role)+"@"+List(summary.Scope(hosts, labels)), "@")
 }
 
-// ShortScope is Scope for a sentence. It names the first few hosts, and counts the others.
+// ShortScope is like Scope, but short enough for use in a sentence. It names the first few hosts, and counts the
+// others.
 func ShortScope(hosts []statement.HostName, labels map[string]string) string {
 	return summary.Some(summary.Where(hosts, labels), ", ")
 }

@@ -25,12 +25,12 @@ func (f *SignFlags) Add(cmd *cobra.Command) {
 // EditFlags are the flags of every command that edits policy.yaml and signs the result.
 type EditFlags struct {
 	SignFlags
-	Path string // --policy
+	Path string // the policy file to edit, from the --policy flag
 
-	CustodianKeys []string // files of current custodians' keys, which also sign if the change needs them
+	CustodianKeys []string // Key files of current custodians. They sign too if the change requires custodians' signatures.
 
-	// FileIsOptional is for changes that must not wait for policy.yaml, such as removing a user. If no file is named, and
-	// the default one is not the policy in force, the change is made without it.
+	// FileIsOptional lets an urgent change, such as removing a user, proceed without policy.yaml. It applies when
+	// --policy is not given and the default file does not match the current policy.
 	FileIsOptional bool
 }
 
@@ -43,9 +43,9 @@ func (f *EditFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.Path, "policy", "", PolicyUsage)
 }
 
-// TakeOwnKey is for commands whose repeatable --key flag names other users' keys. If one of the names is the user's own
-// key, it becomes the signing key: a key cannot have two owners, so it can have no other purpose. TakeOwnKey returns
-// the remaining names.
+// TakeOwnKey looks for the user's own key among the --key arguments, makes it the signing key, and returns the other
+// arguments. It is for commands where --key normally names other users' keys. A key cannot have two owners, so the
+// user's own key can only be meant for signing.
 func (c *Connection) TakeOwnKey(ctx context.Context, names []string) (others []string) {
 	own := c.Policy().People[c.Person()].Keys
 	for _, name := range names {

@@ -37,7 +37,8 @@ func (c *Connection) DidYouMeanUser(typed string) string {
 	near, _ := text.Nearest(typed, known)
 	meant := NonEmpty(near)
 	_, suffix := statement.Person(typed).CutIssuer()
-	lacksIssuer := !strings.Contains(typed, "@") || strings.Contains(string(suffix), ".") // NAME itself can be an email address
+	// A dot after the @ means an email address, which still needs @ISSUER appended.
+	lacksIssuer := !strings.Contains(typed, "@") || strings.Contains(string(suffix), ".")
 	for _, issuer := range slices.Sorted(maps.Keys(doc.Issuers)) {
 		if doc.Issuers[issuer].Client != "" && lacksIssuer && !strings.ContainsAny(typed, ":/") {
 			meant = append(meant, typed+"@"+string(issuer))
@@ -77,7 +78,7 @@ func SSOName(doc *policy.Document, typed string) string {
 	return typed[:at+1] + issuers[0]
 }
 
-// UserNamed is TypedUser, and also accepts the names that SSOName does.
+// UserNamed normalises a user name like TypedUser, and also accepts an SSO user's email address (see SSOName).
 func (c *Connection) UserNamed(typed string) statement.Person {
 	return TypedUser(SSOName(c.Policy(), typed))
 }

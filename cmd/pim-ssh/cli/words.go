@@ -26,7 +26,7 @@ func List[T ~string](names []T) string { return text.Join(names, ",") }
 // Strings turns names into strings, such as the lines of a card.
 func Strings[T ~string](names []T) []string { return text.Strings(names) }
 
-// NonEmpty returns the text as the only line of a card's field, and no line for "".
+// NonEmpty returns a slice that holds only text, or nil if text is empty.
 func NonEmpty(text string) []string {
 	if text == "" {
 		return nil

@@ -115,7 +115,7 @@ func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*ap
 		}
 
 		other, isTwice := taken[b.Name]
-		// Only a current member's name is taken.
+		// A broker name counts as taken only while that broker is a cluster member.
 		if view := views[b.Name]; view.IsMember() && view.Membership != api.MembershipLeaving {
 			other = cmp.Or(other, c.Policy().Brokers[b.Name])
 		}
@@ -143,7 +143,8 @@ func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFl
 		return nil
 	}
 
-	// Once the policy lists them, Edit only brings the file up to date. An operator who has no such file can continue.
+	// If the policy already lists the new brokers, Edit would only update the local policy.yaml. Skip that step if the
+	// operator has no usable file.
 	isListed := !slices.ContainsFunc(added, func(b *api.InvitedBroker) bool { return c.Policy().Brokers[b.Name] != b.Entry() })
 	if isListed && policycmd.CheckEditable(ctx, c, flags, change) != nil {
 		return "", nil
@@ -169,8 +170,9 @@ func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.Inv
 	if err != nil {
 		return err
 	}
-	// Skip a broker that is already a member with this disk. That cannot be determined here for a founding broker,
-	// whose view shows whatever disk it has now, so submit the change and let the brokers decide.
+	// Skip a broker that is already a member with this disk. For a broker that bootstrapped the cluster, the status
+	// shows its current disk, which may not be the member's. In that case, submit the change and let the brokers
+	// decide.
 	if view := views[b.Name]; view.Disk == b.Disk && !view.Founding &&
 		(view.Membership == flags.membership() || (view.Membership == api.MembershipCatchingUp && !flags.watching)) {
 		return nil
@@ -228,12 +230,12 @@ func warnAfterAdding(ctx context.Context, c *cli.Connection) {
 	if err != nil {
 		return
 	}
-	shown, _ := brokers.ClusterWithLinks(ctx) // the broker was added, so the command must not fail
+	shown, _ := brokers.ClusterWithLinks(ctx) // Ignore errors: the broker has been added, so the command must not fail now.
 
 	for i, b := range shown.Brokers {
-		if b.Membership == api.MembershipCatchingUp { // treat it as the voter that it is about to become
+		if b.Membership == api.MembershipCatchingUp { // Count a broker that is catching up as a voter, because it will soon be one.
 			shown.Brokers[i].Membership = api.MembershipVoter
-			shown.Brokers[i].RefusedBy = nil // these refusals date from before it was added
+			shown.Brokers[i].RefusedBy = nil // ignore connections that were refused before the broker was added
 		}
 	}
 

@@ -70,7 +70,8 @@ never deletes files.`,
 				out = args[0]
 			}
 			if newKey != "" {
-				// Check before the key is written, because the same command cannot be repeated after that.
+				// Check access before writing the key file, because the command cannot be retried once that file
+				// exists.
 				if _, err := connectToBackUp(cmd.Context(), env); err != nil {
 					return err
 				}
@@ -116,10 +117,10 @@ type backupJSON struct {
 	SignedBy statement.BrokerName `json:"signed_by"`
 	Epoch    uint64               `json:"epoch"`
 
-	Archived uint64   `json:"archived,omitzero"` // how many of Events are only in the archive
-	Parts    int      `json:"parts,omitzero"`    // number of parts in the series; File is the last
+	Archived uint64   `json:"archived,omitzero"` // how many of the events are stored only in the archive
+	Parts    int      `json:"parts,omitzero"`    // number of files in the incremental backup series, of which File is the last
 	Added    *uint64  `json:"added,omitzero"`    // events that this run added to the series
-	Unneeded []string `json:"unneeded,omitzero"` // parts of earlier series
+	Unneeded []string `json:"unneeded,omitzero"` // files of earlier backup series that are no longer needed
 }
 
 func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) error {
@@ -165,9 +166,9 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		if err == nil {
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
 		}
-		// If events that this computer saw earlier are missing, back up what is left. Do so only for the longest log,
-		// which is compared with all others and so shows that every broker has lost them. Do not save its checkpoint,
-		// because that would overwrite the evidence of the loss.
+		// If the audit log lacks events that this computer saw earlier, back up what is left. Do so only for the
+		// longest of the brokers' logs: it is compared with all the others, which shows that every broker has lost the
+		// events. Do not save the log's checkpoint, because that would overwrite the evidence of the loss.
 		if i == 0 && auditlog.LacksEvents(err) {
 			auditLog.wentBack = true
 			if written, err = write(auditLog); err == nil {
@@ -197,8 +198,8 @@ type brokerAuditLog struct {
 	wentBack bool // the log has lost events, so do not compare it with earlier audits and backups
 }
 
-// verify verifies the audit log after the snapshot from, and calls take with each event. Whatever take has written may
-// be trusted only if verify returns no error.
+// verify verifies the audit log, starting after the given snapshot, and passes each event to the take callback. The
+// callback's output may be trusted only if verify returns no error.
 func (r brokerAuditLog) verify(from *carryover.Carryover, take func(verifylog.Event, []byte) error) (verifylog.Verified, error) {
 	var failed error
 	r.checks.From = from

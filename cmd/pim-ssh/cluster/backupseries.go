@@ -21,7 +21,7 @@ type series struct {
 	env  *cli.Env
 	dir  *backup.Directory
 	keys []age.Recipient
-	to   []string // the same keys as text, from --to
+	to   []string // the encryption keys in text form, as given with --to
 }
 
 // partPlan describes the next part to write.
@@ -73,7 +73,8 @@ func (s series) add(r brokerAuditLog) (backupJSON, error) {
 	return result, nil
 }
 
-// write verifies the audit log after the snapshot from, and writes the new events as one part.
+// write verifies the audit log, starting after the given snapshot, and writes the new events as one part of the backup
+// series.
 func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
 	head := backup.Head{Signed: r.Signed.Text, After: plan.after}
 	if plan.after.Size == 0 {
@@ -91,7 +92,8 @@ func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryove
 			return out.Add(leaf)
 		})
 		plan.Epoch = found.Epoch
-		if found.Epoch > s.dir.Newest.Epoch { // a restore has settled any contradictions
+		// A newer epoch means that the cluster was restored, which resolves conflicts with earlier backups.
+		if found.Epoch > s.dir.Newest.Epoch {
 			plan.Contradicts = nil
 		}
 		return cmp.Or(err, filing.Check(found.Chain))
@@ -142,7 +144,8 @@ func (s series) plan(r *brokerAuditLog) (partPlan, error) {
 		return partPlan{Series: newest, after: end.LogHead}, nil
 	}
 
-	if next.Number == newest.Number+1 { // otherwise there are parts in between whose content is unknown
+	// A gap in the part numbers would mean that the directory has backup parts with unknown content.
+	if next.Number == newest.Number+1 {
 		next.Replaces = newest.Replaces
 	}
 	return next, nil

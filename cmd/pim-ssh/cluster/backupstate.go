@@ -20,7 +20,7 @@ type verifiedState struct {
 	of  string // the directory of backups
 
 	builder *carryover.Builder
-	began   uint64   // the builder's size at the start of this run
+	began   uint64   // how many events the snapshot covered at the start of this run
 	pending [][]byte // events since the last point at which a snapshot can be taken
 }
 
@@ -37,8 +37,8 @@ func (v *verifiedState) path() (string, error) {
 	return filepath.Join(state, "backups", statement.HashOf([]byte(dir)).String()), err
 }
 
-// load returns the saved snapshot, or nil if it is unusable. The audit log must extend the snapshot, the broker must
-// still have all events after it, and it must not reach past index.
+// load returns the saved snapshot, or nil if it is unusable. A usable snapshot covers a prefix of the audit log, and
+// ends at or before index. The broker must also still have all later events.
 func (v *verifiedState) load(r brokerAuditLog, index uint64) *carryover.Carryover {
 	path, err := v.path()
 	if err != nil || index == 0 {
@@ -59,7 +59,7 @@ func (v *verifiedState) load(r brokerAuditLog, index uint64) *carryover.Carryove
 	return saved
 }
 
-// begin prepares to receive the events that follow the snapshot from.
+// begin prepares to receive the events that follow the given snapshot.
 func (v *verifiedState) begin(from *carryover.Carryover) (err error) {
 	v.began = from.Size()
 	v.builder, err = carryover.NewBuilder(from)

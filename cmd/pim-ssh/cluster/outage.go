@@ -51,8 +51,9 @@ func showReachable(ctx context.Context, env *cli.Env, cause error) error {
 	return cause
 }
 
-// explainOutage says which brokers to start when some are running but none is ready. Otherwise it returns cause, which
-// knows more about a wrong address or key. Only a working cluster can say who votes, so every broker counts as a voter.
+// explainOutage returns an error that says which brokers to start, if some are running but none is ready. Otherwise it
+// returns the original error, which describes a wrong address or key better. It assumes that every broker votes,
+// because only a working cluster can list its voters.
 func explainOutage(brokers []reachableJSON, cause error) error {
 	var down []statement.BrokerName
 	for _, b := range brokers {

@@ -98,17 +98,19 @@ with --despite.`,
 
 // restoreJSON describes the signed restore, as --json prints it.
 type restoreJSON struct {
-	File     string                 `json:"file"`
-	Epoch    uint64                 `json:"epoch"`
-	Events   uint64                 `json:"events"`
-	Root     statement.Hash         `json:"root"`
-	Policy   uint64                 `json:"policy"` // the policy's revision number
-	Brokers  []statement.BrokerName `json:"brokers"`
-	Lacks    uint64                 `json:"lacks"`             // how many events past the backup's end a known checkpoint reaches
-	BackupAt statement.Time         `json:"backup_at"`         // time of the backup's last event; later events are lost
-	Archived uint64                 `json:"archived,omitzero"` // how many of Events are only in the archive
+	File    string                 `json:"file"`
+	Epoch   uint64                 `json:"epoch"`
+	Events  uint64                 `json:"events"`
+	Root    statement.Hash         `json:"root"`
+	Policy  uint64                 `json:"policy"` // the policy's revision number
+	Brokers []statement.BrokerName `json:"brokers"`
+	// How many events the backup is known to lack, judging by later checkpoints.
+	Lacks    uint64         `json:"lacks"`
+	BackupAt statement.Time `json:"backup_at"`         // time of the backup's last event; later events are lost
+	Archived uint64         `json:"archived,omitzero"` // how many of the events are stored only in the archive
 
-	Blocks []string `json:"repeat_blocks,omitempty"` // a command for each block that the backup is known to lack
+	// Commands to block again the users and keys whose blocks the backup is known to lack.
+	Blocks []string `json:"repeat_blocks,omitempty"`
 }
 
 func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
@@ -127,7 +129,7 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	if err != nil {
 		return err
 	}
-	// Eligibility is enough, because no broker is running to grant the role.
+	// The user only has to be eligible for the operator role, because no broker is running to grant it.
 	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) {
 		return cli.Denied("ask one of: "+cli.List(doc.Admins(statement.Operator))+
 			"; or if a steward has a newer signed policy file: pim-ssh login CHAINFILE --no-sso",
@@ -410,13 +412,13 @@ func lastEpoch(env *cli.Env) (uint64, error) {
 	return strconv.ParseUint(strings.TrimSpace(string(data)), 10, 32)
 }
 
-// noteEpoch writes an epoch into epochFile, unless that holds a later one.
+// noteEpoch saves an epoch number on this computer, unless a higher number is already saved.
 func noteEpoch(env *cli.Env, epoch uint64) error {
 	path, err := epochFile(env)
 	if err != nil {
 		return err
 	}
-	if last, _ := lastEpoch(env); last >= epoch { // a damaged file is replaced
+	if last, _ := lastEpoch(env); last >= epoch { // ignore read errors, so that a damaged file is overwritten
 		return nil
 	}
 	return cli.WriteFile(path, []byte(strconv.FormatUint(epoch, 10)+"\n"), 0o600)

@@ -33,9 +33,9 @@ type restoration struct {
 	flags    restoreFlags
 	backup   *backup.Backup
 	auditLog verifylog.Sound
-	added    [][]byte // events that adopt policies newer than the backup's
+	added    [][]byte // events appended to the backup, to adopt newer policy revisions
 	saved    []verifylog.Seen
-	lacks    uint64 // see restoreJSON.Lacks
+	lacks    uint64 // how many events the backup is known to lack
 }
 
 // read verifies the backup, and appends any newer policy revisions that this computer has.
@@ -107,9 +107,9 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	return nil
 }
 
-// signNextRules signs an increase of the rules version as the operator would have done at this point in the audit log:
-// with a key that the policy listed then, and backdated to that time. With the current time, the delay of every later
-// revision would restart on each attempt to restore.
+// signNextRules signs an increase of the rules version, backdated to this point in the audit log and with a key that
+// the policy listed then. Using the current time would restart the delay of every later policy revision on each attempt
+// to restore.
 func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (statement.Proof, error) {
 	head, err := r.Head(statement.KindCluster, client.FilingLife)
 	if err != nil {

@@ -167,7 +167,8 @@ func checkMFA(_ context.Context, c *cli.Connection) Result {
 	}
 
 	for _, person := range keyless {
-		if isRequired || person != c.Person() { // require-mfa itself adds the current user's security key
+		// Skip the current user if they will run policy require-mfa, which adds their security key.
+		if isRequired || person != c.Person() {
 			r = r.run("pim-ssh user add " + string(person) + " --security-key")
 		}
 	}
@@ -198,7 +199,8 @@ func checkKit(_ context.Context, c *cli.Connection) Result {
 	if b := c.Policy().Breakglass; b != nil && breakglass.HasKitFor(c.Env, *b) {
 		return present("you created one for the current custodians")
 	}
-	if len(c.Policy().Stewards.People) > 1 || !c.Policy().Steward(c.Person()) { // someone else may have created it
+	// Another user may have created the break-glass kit on their own computer.
+	if len(c.Policy().Stewards.People) > 1 || !c.Policy().Steward(c.Person()) {
 		return Result{State: isUnchecked, Summary: "none for the current custodians was created on this computer; " +
 			"if they have none, run: pim-ssh breakglass kit"}
 	}
@@ -224,7 +226,7 @@ func checkDrill(ctx context.Context, c *cli.Connection) Result {
 	case len(drills.Untested) > 0:
 		command := "pim-ssh breakglass drill"
 		for _, host := range drills.Untested {
-			// The name comes from a broker, and the user will paste it into a shell.
+			// Validate the host name, because it comes from a broker and the user will paste it into a shell.
 			if _, err := statement.ParseHostName(string(host)); err != nil {
 				return unchecked(err)
 			}
@@ -297,7 +299,7 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 
 func checkSSO(_ context.Context, c *cli.Connection) Result {
 	issuers := maps.Clone(c.Policy().Issuers)
-	// Issuers without a client are only for CI jobs.
+	// Ignore identity providers without a client ID, which only serve CI jobs.
 	maps.DeleteFunc(issuers, func(_ statement.IssuerName, i policy.Issuer) bool { return i.Client == "" })
 	if len(issuers) == 0 {
 		return missing("there is no identity provider, so every joiner and leaver needs a policy change").

@@ -52,7 +52,7 @@ func missing(format string, args ...any) Result {
 
 func unchecked(err error) Result { return Result{State: isUnchecked, Summary: err.Error()} }
 
-// run adds a step for this computer.
+// run adds a suggested command for the user to run on this computer.
 func (r Result) run(command string) Result { return r.runAt("", command) }
 
 func (r Result) runAt(where, command string) Result {

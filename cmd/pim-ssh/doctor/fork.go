@@ -13,8 +13,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// findForks returns a result for the brokers, and one for the hosts, if a policy fork has stopped them. It never
-// reports that there is no fork, because an offline host may have seen one.
+// findForks reports whether brokers or hosts have stopped because of a policy fork (two revisions with the same
+// number). It never reports that there is no fork, because an offline host may have seen one.
 func findForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (found []Result) {
 	add := func(r Result) {
 		r.Check = "fork"
@@ -38,7 +38,7 @@ func forkedHosts(ctx context.Context, c *cli.Connection) (names []statement.Host
 	if err != nil {
 		return nil
 	}
-	views, _ := brokers.HostStates(ctx, "") // checkCluster reports unavailable brokers
+	views, _ := brokers.HostStates(ctx, "") // Ignore the error: checkCluster already reports unavailable brokers.
 	// Released agents use the same finding ID for every reason to refuse grants, so only the text identifies a fork.
 	isFork := func(f hoststate.Finding) bool { return strings.Contains(f.What, policy.ErrFork.Error()) }
 	for _, view := range views {

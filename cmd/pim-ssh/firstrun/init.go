@@ -121,8 +121,8 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 	return r.finish(ctx, b)
 }
 
-// createAndJoin creates the deployment and joins it. It saves the deployment locally only after the broker has accepted
-// it, so that a failure does not leave the user joined to it.
+// createAndJoin creates the deployment and joins it. The deployment is saved locally only after the broker has accepted
+// the first policy, so a failed attempt leaves this computer unjoined.
 func (r *initRun) createAndJoin(ctx context.Context, b *api.InvitedBroker) error {
 	first, err := r.offered.find(b.Deployment)
 	if err == nil && first == nil {
@@ -163,7 +163,8 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 		return nil, err
 	}
 	alone := policy.Document{Brokers: map[statement.BrokerName]policy.Broker{b.Name: b.Entry()}}
-	recovery, err := recoveryKey(ctx, r.Env, r.recoveryFile, alone.GrantKeyType()) // hosts in FIPS mode refuse Ed25519
+	// Use the same key type as for grants, because hosts in FIPS mode refuse Ed25519.
+	recovery, err := recoveryKey(ctx, r.Env, r.recoveryFile, alone.GrantKeyType())
 	if err != nil {
 		return nil, err
 	}
@@ -182,8 +183,8 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 	return &first, b.HandOver(ctx, api.Handover{Policies: []statement.Proof{first}})
 }
 
-// adminName returns the first admin's user name: --user, or else the login name. It is never root, because a user's
-// personal account has the user's name, and root is the account that the role grants.
+// adminName returns the first admin's user name: the --user flag, or else the login name. The name is never root: a
+// user's personal account on hosts has the user's name, and the root account must require a grant.
 func (r *initRun) adminName() (statement.Person, error) {
 	const hint = "add --user NAME, with a name in lower case such as dave"
 	login := strings.ToLower(cmp.Or(r.Getenv("USER"), r.Getenv("LOGNAME"), r.Getenv("USERNAME"), "root"))
@@ -250,7 +251,7 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 	return nil
 }
 
-// connect waits for the broker to start, and makes one signed read.
+// connect waits until the broker has started and answers an authenticated request.
 func (r *initRun) connect(ctx context.Context) (*cli.Connection, error) {
 	for end := time.Now().Add(startTimeout); ; {
 		c, err := r.Connect(ctx)

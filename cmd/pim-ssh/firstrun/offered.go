@@ -49,7 +49,7 @@ func (o offered) add(proof statement.Proof) error {
 	return atomicfile.Write(string(o), data, 0o600)
 }
 
-// find returns the first policy of a deployment, or nil if this account did not offer it.
+// find returns a deployment's first policy revision, or nil if this user did not send that revision to a broker.
 func (o offered) find(deployment statement.Hash) (*statement.Proof, error) {
 	proofs, err := o.read()
 	for _, proof := range proofs {

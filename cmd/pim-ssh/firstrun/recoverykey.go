@@ -40,7 +40,7 @@ func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType stateme
 		return "", fmt.Errorf("cannot encode the recovery key: %w", err)
 	}
 
-	// Keep the key out of git, where policy.yaml is meant to go.
+	// Add the recovery key to .gitignore, because users are expected to commit the policy.yaml next to it.
 	if ignored := filepath.Join(filepath.Dir(path), ".gitignore"); !exists(ignored) {
 		if err := cli.WriteFile(ignored, []byte(RecoveryKeyFile+"\n"), 0o644); err != nil {
 			return "", err

@@ -62,7 +62,7 @@ func isActivity(r statement.Report) bool {
 	return activityLabels[r.What] != "" && (r.What != statement.SessionOpened || r.Service == "sshd")
 }
 
-// ActivityFields shows activity on a card.
+// ActivityFields formats a grant's logins, commands and other activity as fields for display.
 func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 	var fields []term.Field
 	for _, a := range ActivityIn(activity) {

@@ -103,7 +103,7 @@ func checkAddFlags(cmd *cobra.Command, isPool bool) error {
 // addedJSON is what host add prints with --json.
 type addedJSON struct {
 	Name    string         `json:"name"`
-	State   string         `json:"state"` // invited, enrolled, or waiting for a pool's revision
+	State   string         `json:"state"` // "invited", "enrolled", or "waiting" until the revision that adds a pool's key takes effect
 	Line    string         `json:"line,omitzero"`
 	Expires statement.Time `json:"expires,omitzero"`
 	Next    string         `json:"next"`
@@ -155,7 +155,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if err != nil {
 		return err
 	}
-	// This also refreshes the saved hosts, so that ssh does not mistake a removed host for the new one.
+	// FindHosts also refreshes the saved hosts, so that ssh does not mistake a removed host for the new one.
 	found, err := c.FindHosts(ctx, api.HostsNamed(body.Name))
 	if err != nil {
 		return err
@@ -194,7 +194,8 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	return result.print(env)
 }
 
-// bodyAsSSH is like body, but treats the name as an ssh destination: an alias or an IP address, with an optional port.
+// bodyAsSSH builds an unsigned host token. Unlike flags.body, it treats the name as an ssh destination: an alias or an
+// IP address, with an optional port.
 func (flags tokenFlags) bodyAsSSH(ctx context.Context, env *cli.Env) (statement.HostToken, error) {
 	route, _ := ssh.Route(ctx, flags.name)
 	flags.name, _ = hostaddr.Split(flags.name)

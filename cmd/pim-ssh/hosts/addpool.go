@@ -102,7 +102,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		return addedJSON{Name: string(name), State: "waiting", Next: next}.print(env)
 	}
 
-	c.LearnHosts(ctx) // tells ssh about the pool's names
+	c.LearnHosts(ctx) // update the ssh configuration with the pool's host names
 	line.Pin = c.Chain().Ref().Hash
 	line.Expires = c.Policy().Expires
 	result := invited(c, string(name), line, false)
@@ -136,7 +136,8 @@ func (flags addFlags) wantedPool() (statement.PoolName, policy.Pool, error) {
 	return name, pool, err
 }
 
-// checkPool refuses settings that differ from those of an existing pool, whose enrolled hosts they would affect.
+// checkPool returns an error if the pool already exists with other settings, because changing them would affect its
+// enrolled hosts.
 func checkPool(doc *policy.Document, name statement.PoolName, wanted policy.Pool) error {
 	pool, exists := doc.Pools[name]
 	switch {

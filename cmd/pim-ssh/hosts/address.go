@@ -116,7 +116,7 @@ func (b addressBook) add(name statement.HostName, addresses []string) {
 	}
 }
 
-// warnOfShared warns about each of the given addresses that more than one host in b uses.
+// warnOfShared warns about each of the given addresses that several hosts in the address book share.
 func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	for _, address := range slices.Sorted(maps.Keys(addresses)) {
 		if names := b[address]; len(names) > 1 {
@@ -165,7 +165,7 @@ func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...stat
 	all.warnOfShared(env, added)
 }
 
-// warnOfListedAddresses warns if a host in listed shares an address with another host in enrolled.
+// warnOfListedAddresses warns if one of the hosts being listed shares an address with another enrolled host.
 func warnOfListedAddresses(env *cli.Env, enrolled, listed []Host) {
 	addressesOf(enrolled).warnOfShared(env, addressesOf(listed))
 }
@@ -173,7 +173,7 @@ func warnOfListedAddresses(env *cli.Env, enrolled, listed []Host) {
 func addressesOf(hosts []Host) addressBook {
 	book := addressBook{}
 	for _, host := range hosts {
-		if host.Pool == "" { // ssh knows a host of a pool by its name only
+		if host.Pool == "" { // Skip pool hosts, which ssh identifies by name and not by address.
 			book.add(host.Name, host.Addresses)
 		}
 	}

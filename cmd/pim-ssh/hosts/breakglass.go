@@ -23,23 +23,24 @@ type BreakglassSession struct {
 	view       api.EntryView
 	entered    statement.Report
 	left       statement.Report // the logout report; zero while the session is open
-	unverified error            // why the host's signature could not be verified; nil if it was
+	unverified error            // why the host's signature could not be verified, or nil if it is valid
 	drill      *drill           // if set, this BreakglassSession represents a whole drill, and the other fields describe the drill's first session
 }
 
 // breakglassJSON is the JSON form of a BreakglassSession in `inbox`, `status` and `show`.
 type breakglassJSON struct {
-	Entry      string                `json:"entry"` // e-N@HOST
+	Entry      string                `json:"entry"` // the session's ID, as e-N@HOST
 	Host       statement.HostName    `json:"host"`
-	How        string                `json:"how"` // break-glass, console or gap
+	How        string                `json:"how"` // "break-glass", "console", or "gap" if the host may have missed a session
 	At         statement.Time        `json:"at"`
 	Custodians []statement.Custodian `json:"custodians,omitempty"`
 	Over       statement.Time        `json:"over,omitzero"`
 	Items      []string              `json:"told"`          // the details from the host's signed report
 	Recordings []string              `json:"recordings"`    // sudo recordings, each as "PATH: SHA-256"
 	More       int                   `json:"more,omitzero"` // number of later sessions that brokers do not list separately
-	Signed     bool                  `json:"signed"`        // whether the machine now enrolled as Host signed the report
-	// A drill's session IDs; Entry is then d-N, and the other fields describe the first session.
+	Signed     bool                  `json:"signed"`        // whether the report was signed by the machine that now has this host name
+	// Entries is set only for a drill, and lists the IDs of its sessions. Entry is then the drill's ID (d-N), and the
+	// other fields describe its first session.
 	Entries []string `json:"entries,omitempty"`
 }
 
@@ -95,8 +96,8 @@ func (e BreakglassSession) JSON() any {
 	return out
 }
 
-// BreakglassSessions returns the unreviewed break-glass and console sessions, with the sessions of each drill combined into one
-// Entry. It warns about invalid reports and counts them.
+// BreakglassSessions returns the unreviewed break-glass and console sessions, with the sessions of each drill combined
+// into one item. It warns about invalid reports and counts them.
 func BreakglassSessions(ctx context.Context, c *cli.Connection) (all []BreakglassSession, invalid int, err error) {
 	all, invalid, err = singleSessions(ctx, c)
 	return foldDrills(all, c.Clock()), invalid, err
@@ -137,8 +138,8 @@ func singleSessions(ctx context.Context, c *cli.Connection) (all []BreakglassSes
 	return all, len(views) - len(all), nil
 }
 
-// BreakglassOrWarn is like Entries, but turns an error into a warning. It is for commands whose main output is useful
-// without the sessions.
+// BreakglassOrWarn is like BreakglassSessions, but turns an error into a warning. It is for commands whose main output
+// is useful without the sessions.
 func BreakglassOrWarn(ctx context.Context, c *cli.Connection) []BreakglassSession {
 	all, _, err := BreakglassSessions(ctx, c)
 	if err != nil && ctx.Err() == nil {

@@ -68,8 +68,8 @@ func (e BreakglassSession) replays() []string {
 	return lines
 }
 
-// findBreakglass finds a drill by d-N, or a session by e-N@HOST. A plain e-N works if only one host has that session. If two
-// machines that used the same host name both have it, the older session is returned.
+// findBreakglass finds a drill (d-N) or a session (e-N@HOST) by its ID. @HOST may be left out if that is unambiguous.
+// If a host name was reused and two sessions have the same ID, the older session is returned.
 func findBreakglass(ctx context.Context, c *cli.Connection, id string) (BreakglassSession, error) {
 	if err := c.RequireOversight(cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards can "+
 		"see break-glass and console sessions", id)); err != nil {

@@ -10,9 +10,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// drill is a group of break-glass sessions that are reviewed together. Only the brokers report that it was announced as
-// a drill. Each host signs who logged in and for how long. Those signatures cannot be verified once a host is removed,
-// and the card then says so.
+// drill is a group of break-glass sessions that are reviewed together. The client cannot verify that the sessions were
+// announced as a drill; only the brokers report that. Each host signs who logged in and for how long. Once a host is
+// removed, its signatures cannot be verified, and the output says so.
 type drill struct {
 	breakglass []BreakglassSession // in audit log order
 	others     []uint64            // audit log indexes of the unreviewed sessions outside this drill
@@ -112,7 +112,7 @@ func (e BreakglassSession) drillCard(env *cli.Env) term.Card {
 }
 
 // reviews returns the review statements for a session or a drill. The caller fills in Head and Reason. A drill needs
-// several statements only if it exceeds the size limits of an BreakglassSpan.
+// several statements only if it exceeds the size limits of a BreakglassSpan.
 func (e BreakglassSession) reviews() []statement.Review {
 	if e.drill == nil {
 		return []statement.Review{{Entry: e.view.Report.Hash()}}

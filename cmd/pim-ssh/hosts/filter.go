@@ -57,7 +57,8 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 	}
 
 	for _, pattern := range splitAtCommas(patterns) {
-		pattern = strings.ReplaceAll(pattern, "[!", "[^") // path.Match knows only this way to negate
+		// path.Match negates a character class with [^, and does not accept the shell's [!.
+		pattern = strings.ReplaceAll(pattern, "[!", "[^")
 		if _, err := path.Match(pattern, ""); err != nil {
 			return f, cli.Usage("pim-ssh host list 'db*'", "invalid pattern %q: use *, ? and [a-z] as in a shell", pattern)
 		}
@@ -88,7 +89,7 @@ func splitAtCommas(arguments []string) (patterns []string) {
 // explainUnknownLabels tells the user which of the filter's label keys no host has, and suggests a similar key.
 func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 	known := map[string]bool{}
-	// Query each key too, since the full list may be truncated.
+	// Query each label key as well as the list of all labels, which may be truncated.
 	for _, prefix := range append(slices.Collect(maps.Keys(f.labels)), "") {
 		for _, label := range completeLabels(ctx, c, prefix) {
 			key, _, _ := strings.Cut(label, "=")

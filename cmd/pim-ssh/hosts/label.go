@@ -23,8 +23,8 @@ type SignOptions = cli.EditFlags
 // Relabel returns a policy with changed labels, or nil if there is nothing to sign.
 type Relabel func(*policy.Document) (*policy.Document, error)
 
-// Proposer waits for this user's other policy changes, relabels the policy in force, signs the result, and sends it to
-// the brokers.
+// Proposer applies a label change to the current policy, signs the result, and sends it to the brokers. It first waits
+// for this user's other policy changes to finish.
 type Proposer func(context.Context, *cli.Connection, SignOptions, Relabel) error
 
 // labelFlags holds the flags of host label.
@@ -190,7 +190,8 @@ func (change labelChange) selectHosts(ctx context.Context, c *cli.Connection,
 		all = append(all, newHost(enrolled[name]))
 	}
 	for name, labels := range c.Policy().LabelsByHost() {
-		if _, isEnrolled := enrolled[name]; change.reset && !isEnrolled { // the policy still has a removed host's labels
+		// With --reset, also include removed hosts whose labels are still in the policy.
+		if _, isEnrolled := enrolled[name]; change.reset && !isEnrolled {
 			all = append(all, Host{Name: name, Labels: labels})
 		}
 	}
@@ -229,7 +230,8 @@ func (change labelChange) selectHosts(ctx context.Context, c *cli.Connection,
 
 const editPool = "change the pool's labels in policy.yaml, then run: pim-ssh policy propose"
 
-// checkPattern refuses a name or pattern that matches no host, and the name of a pool's host.
+// checkPattern returns an error if a name or pattern matches no host, or if it names a pool host, whose labels come
+// from the pool.
 func checkPattern(doc *policy.Document, pattern string, all []Host) error {
 	isName := !strings.ContainsAny(pattern, "*?[")
 	if pool, inPool := doc.PoolOf(pattern); inPool && isName {
@@ -281,7 +283,7 @@ func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy
 
 	next = *doc
 	next.HostLabels = nil
-	next.Pins = nil // the pins of earlier revisions stay in force
+	next.Pins = nil // Do not repeat the previous revision's Pins, which stay in force anyway.
 	for name, labels := range byHost {
 		next.HostLabels = append(next.HostLabels, policy.HostLabels{Hosts: []statement.HostName{name}, Labels: labels})
 	}

@@ -18,8 +18,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// LabelEffects says, in sentences, what follows when a revision changes the labels of hosts. It is computed from the two
-// revisions and from verified enrolments and grants. Brokers can leave out a host or a grant, but cannot invent one.
+// LabelEffects describes the effects of a revision that changes host labels, as sentences for the user. It is computed
+// from the two revisions and from verified enrolments and grants. Brokers can leave out a host or a grant, but cannot
+// invent one.
 type LabelEffects struct {
 	Labels   []string `json:"labels,omitempty"`
 	Access   []string `json:"access,omitempty"`   // who can request which role
@@ -280,7 +281,7 @@ type hostsByLine struct {
 	hosts map[sentence][]statement.HostName
 }
 
-// sentence is the text before and after the names of hosts.
+// sentence is a message with a gap for a list of host names, between start and end.
 type sentence struct{ start, end string }
 
 func (l *hostsByLine) add(host statement.HostName, start, end string) {

@@ -28,7 +28,7 @@ type Host struct {
 	Pool       statement.PoolName `json:"pool,omitzero"`
 	EnrolledAt statement.Time     `json:"enrolled_at"`
 	HostKeys   []statement.Key    `json:"host_keys"`
-	Fresh      bool               `json:"fresh"` // a broker saw the host within freshFor, and it is responding
+	Fresh      bool               `json:"fresh"` // the host is responding, and a broker saw it recently (see freshFor)
 	LastSeen   statement.Time     `json:"last_seen,omitzero"`
 	Mode       statement.Mode     `json:"mode,omitzero"`
 	Version    string             `json:"version,omitzero"`
@@ -53,8 +53,9 @@ type Host struct {
 
 	enrolled client.Host
 	live     bool     // the fields come from the host's live state, not from its last signed report
-	cures    []string // the fix for each of Findings, where known
-	// onlySigned holds the items of the last signed report that are missing from the live state.
+	cures    []string // the suggested fix for each finding, where known
+	// onlySigned holds the findings that are in the host's last signed report, but not in the live state that brokers
+	// show.
 	onlySigned []string
 	// stateFindings holds all findings of the host's state, so that warnings can group them by cause.
 	stateFindings []hoststate.Finding
@@ -105,7 +106,7 @@ one of the names and all of the labels and states. The states are:
 			// Reset only after Connect has succeeded, because break-glass needs the saved host keys when no broker is
 			// reachable.
 			if reset {
-				dir, _ := env.StateDir() // Connect would have failed on this error
+				dir, _ := env.StateDir() // cannot fail, because Connect has already used the directory
 				if err := hoststore.Reset(dir); err != nil {
 					return err
 				}
@@ -117,7 +118,7 @@ one of the names and all of the labels and states. The states are:
 	cmd.Flags().StringSliceVar(&labels, "label", nil, "list only hosts with this label, given as `KEY=VALUE`; can be repeated")
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only hosts in this `STATE`; can be repeated")
 	cmd.Flags().BoolVar(&reset, "reset", false, "first forget all hosts and removals that this computer has seen")
-	// These fail only for an unknown flag.
+	// Registering a completion fails only for an unknown flag.
 	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels))
 	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -183,7 +184,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 		WarnOfTrouble(c, shown)
 	}
 
-	if !wanted.isEmpty() { // an unfiltered list also warns about hosts that have been removed
+	if !wanted.isEmpty() { // Without a filter, keep all break-glass sessions, including those on hosts that have been removed.
 		entered = breakglassOnHosts(entered, shown)
 	}
 	WarnOfBreakglass(c, entered)
@@ -207,7 +208,7 @@ func printTable(c *cli.Connection, shown []Host) {
 	c.Term.PrintTable(table)
 }
 
-// readinessCells is Readiness with colours.
+// readinessCells returns the SEEN, MODE, VERSION and READY columns as coloured table cells.
 func (h Host) readinessCells(now statement.Time) []term.Cell {
 	cells := term.Cells(h.Readiness(now)...)
 	seen := &cells[0]
@@ -244,7 +245,8 @@ func WarnOfTrouble(c *cli.Connection, shown []Host) {
 	warnOfProviders(c, shown)
 }
 
-// Named is like Seen for a single host. For operators, auditors and stewards, it also reads the host's findings.
+// Named returns one enrolled host with its state. For operators, auditors and stewards, it also reads the host's
+// findings.
 func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Host, error) {
 	shown, err := seenMatching(ctx, c, api.HostsNamed(name))
 	if err != nil {
@@ -253,7 +255,8 @@ func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Hos
 	return NamedIn(ctx, c, shown, name)
 }
 
-// NamedIn is like Named, but looks the host up in an earlier result of Seen. It does not modify seen.
+// NamedIn is like Named, but looks the host up in a list that the caller has already fetched. It does not modify the
+// list.
 func NamedIn(ctx context.Context, c *cli.Connection, seen []Host, name statement.HostName) (host Host, err error) {
 	i := slices.IndexFunc(seen, func(h Host) bool { return h.Name == name })
 	if i < 0 {

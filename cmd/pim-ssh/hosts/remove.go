@@ -117,7 +117,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 // printLastGrant prints how long sessions can continue on a removed host. Their end cannot be confirmed, because
 // brokers no longer accept the host's reports.
 func printLastGrant(ctx context.Context, c *cli.Connection, host Host) {
-	grants, _ := c.UnverifiedGrants(ctx) // on error, the message is simply omitted
+	grants, _ := c.UnverifiedGrants(ctx) // Ignore the error: the grants are needed only for an optional notice.
 	var until statement.Time
 	for _, g := range grants {
 		if c.CouldHonour(g, host.Name, host.enrolled) {
@@ -215,7 +215,8 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 // dropped from its pool. It returns "" if they know no such host.
 func claimedIdentity(ctx context.Context, c *cli.Connection, found client.FoundHosts, name statement.HostName) (statement.Key, error) {
 	for _, view := range found.Shown.Hosts {
-		claim, _ := hostverify.OpenEnrolment(view.Enrolment) // with a bad signature, the name is empty and cannot match
+		// Ignore the error: a bad signature yields an empty host name, which cannot match below.
+		claim, _ := hostverify.OpenEnrolment(view.Enrolment)
 		if enrolment, _ := claim.Unverified(); enrolment.Host == name {
 			return enrolment.Identity, nil
 		}

@@ -120,9 +120,9 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 	return report, nil
 }
 
-// setFindings fills in h.Findings from a state, in the same format as a report's items. If the state's list is
-// truncated (state.More), the signed report supplies the rest. Any remaining report items go to h.onlySigned: either
-// they have been fixed since, or a broker is hiding them.
+// setFindings fills in h.Findings from the host's live state. If that list is truncated (state.More), the host's signed
+// report supplies the other findings. Any further findings in the report go to h.onlySigned: either they have been
+// fixed since, or a broker is hiding them.
 func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	h.Findings = nil
 	h.cures = nil
@@ -145,7 +145,8 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	}
 }
 
-// WarnOfSignedOnly says where a host's state, which brokers could forge, differs from the last report that it signed.
+// WarnOfSignedOnly warns about findings that are in a host's last signed report but missing from its live state, which
+// brokers could forge.
 func WarnOfSignedOnly(c *cli.Connection, h Host) {
 	if len(h.onlySigned) > 0 {
 		c.Term.Warn("the last report that %s signed has these lines, but the brokers no longer show them; if this "+
@@ -299,8 +300,8 @@ func diskLines(all []Host) (lines []string) {
 	return lines
 }
 
-// unrecordedLines says where sessions of a role with `record: true` start although the host cannot record them. Hosts with
-// the same cause and roles share a line.
+// unrecordedLines returns warnings about hosts that cannot record sessions, yet allow them under a role with `record:
+// true`. Hosts with the same cause and roles share a line.
 func unrecordedLines(all []Host) (lines []string) {
 	groups := groupFindings(all, func(f hoststate.Finding) (string, bool) {
 		return f.ID + " " + cli.List(f.Unrecorded), len(f.Unrecorded) > 0

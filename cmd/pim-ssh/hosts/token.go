@@ -21,7 +21,7 @@ import (
 	"pim-ssh/pam/pool/tokenfile"
 )
 
-// Command returns pim-ssh host. Its subcommands call propose, edit and editAndPrint to change the policy.
+// Command returns pim-ssh host. Its subcommands change the policy through the three callbacks.
 func Command(env *cli.Env, propose Proposer, edit, editAndPrint PolicyEditor) *cobra.Command {
 	cmd := &cobra.Command{Use: "host", Short: "add, list, label and remove hosts",
 		Example: `  pim-ssh host add db1 --label tier=db
@@ -140,8 +140,9 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	return c, allowed, checkMayChangeHosts(c)
 }
 
-// checkMayChangeHosts checks that the user is an operator, and that no announced revision pins one of their keys. A pin
-// lists all enrolments and removals that the key has signed, so clients would not trust a new one.
+// checkMayChangeHosts checks that the user is an operator, and that no delayed revision is about to pin one of their
+// keys. Pinning freezes the list of enrolments and removals that a key has signed, so clients would not trust any that
+// it signs later.
 func checkMayChangeHosts(c *cli.Connection) error {
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
@@ -203,7 +204,8 @@ func parseLabels(typed []string) (map[string]string, error) {
 	return labels, nil
 }
 
-// signTokens gives each body a new one-time key, signs them all with one signature, and returns their files.
+// signTokens gives each host token a new one-time key, signs all tokens with one signature, and returns the token
+// files.
 func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 	bodies ...statement.HostToken) ([]tokenfile.File, error) {
 	history := c.Chain().Export()

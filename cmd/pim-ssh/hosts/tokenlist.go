@@ -63,7 +63,8 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		return err
 	}
 
-	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // only to recognise tokens that no longer work
+	// Ignore the error: blocked keys are needed only to recognise existing tokens that no longer work.
+	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys)
 	removed := env.RemovedHosts()
 	var needed []statement.HostToken
 	var otherLabels []statement.HostName

@@ -36,8 +36,8 @@ func DialAgent(socket string) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoAgent, err)
 	}
-	// Hiding Close makes the library alternate between writing and reading. Otherwise, on a named pipe, a pending read
-	// would block the write.
+	// Hide the Close method, so that the ssh-agent library alternates between writing and reading. Otherwise, on a
+	// Windows named pipe, a pending read would block the write.
 	return &Agent{agent.NewClient(struct{ io.ReadWriter }{connection}), connection}, nil
 }
 

@@ -100,7 +100,7 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 // withFile lets a security key in an ssh-agent fall back on its file in ~/.ssh. GNOME Keyring lists all keys in that
 // directory, including those that it cannot sign with.
 func (f Finder) withFile(ctx context.Context, inAgent ssh.Signer) ssh.Signer {
-	key, _ := statement.KeyOf(inAgent.PublicKey()) // Agent.signers has checked it
+	key, _ := statement.KeyOf(inAgent.PublicKey()) // cannot fail: Agent.signers has already validated the key
 	if key.SecurityKey() {
 		for _, path := range f.inHome() {
 			if signer, err := f.fromFile(ctx, path, []statement.Key{key}); err == nil {
@@ -207,7 +207,7 @@ func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touc
 		if err != nil {
 			continue
 		}
-		found, _ := statement.KeyOf(signer.PublicKey()) // cannot fail: Find returned one of keys
+		found, _ := statement.KeyOf(signer.PublicKey()) // cannot fail: Find returns only accepted keys
 		keys = slices.DeleteFunc(keys, func(key statement.Key) bool { return key == found })
 		file, hasFile := signer.(*keygenSigner)
 		isChosen := name != "" && name == f.Default && touch != client.Verified
@@ -216,7 +216,7 @@ func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touc
 		} else {
 			last = append(last, signer)
 		}
-		if len(keys) == 0 { // all found, so avoid the slow MoreSockets
+		if len(keys) == 0 { // Stop once all keys are found, because searching further ssh-agents is slow.
 			break
 		}
 	}

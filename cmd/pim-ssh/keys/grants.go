@@ -85,7 +85,7 @@ func (g Grants) SavedKey(stem broker.Stem) (crypto.Signer, error) {
 // checksum returns a hash that is stored in the key file's comment. With it, parseKey can detect damage without
 // deriving the Ed25519 public key, which would add 2 ms to each login.
 func checksum(private crypto.Signer) string {
-	key, _ := private.(ed25519.PrivateKey) // other key types are validated when parsed
+	key, _ := private.(ed25519.PrivateKey) // Only Ed25519 keys need a checksum; other types are validated when parsed.
 	return statement.HashOf(key).String()
 }
 
@@ -99,7 +99,7 @@ func parseKey(data []byte) crypto.Signer {
 
 	block, _ := pem.Decode(data)
 	public, _ := ssh.NewPublicKey(private.Public())
-	if bytes.Count(block.Bytes, public.Marshal()) != 2 { // ssh requires both copies of the public key to match
+	if bytes.Count(block.Bytes, public.Marshal()) != 2 { // The file has two copies of the public key, and ssh requires both to match.
 		return nil
 	}
 
@@ -182,7 +182,7 @@ func (g Grants) Put(grant broker.Grant, private crypto.Signer, certificate *ssh.
 		return "", err
 	}
 
-	_ = g.RemoveFromAgent(grant.Stem) // ssh would offer an outdated certificate first
+	_ = g.RemoveFromAgent(grant.Stem) // Remove the grant's old certificate, because ssh would offer it before the new one.
 	if intoAgent && g.loadIntoAgent(grant, private, certificate) {
 		path = InAgent
 	}
@@ -217,7 +217,8 @@ func storesKeys(socket string) bool {
 	return err == nil && filepath.Base(target) == "S.gpg-agent.ssh"
 }
 
-// Certificate returns a certificate for the grant that ssh can use now, or nil. where is InAgent or the key's path.
+// Certificate returns a certificate for the grant that ssh can use now, or nil. The second result is the certificate's
+// location: InAgent or the key's path.
 func (g Grants) Certificate(grant broker.Grant) (certificate *ssh.Certificate, where string) {
 	if agent, err := DialAgent(g.Socket); err == nil {
 		defer agent.Close()
@@ -253,7 +254,7 @@ func (g Grants) fits(grant broker.Grant, certificate *ssh.Certificate) bool {
 
 // ReadCertificate reads the certificate beside an intact private key. It does not verify the certificate.
 func ReadCertificate(keyPath string) (*ssh.Certificate, error) {
-	data, _ := os.ReadFile(keyPath) // a missing key is like an empty one
+	data, _ := os.ReadFile(keyPath) // if the file is unreadable, parseKey fails below
 	if parseKey(data) == nil {
 		return nil, fs.ErrNotExist
 	}
@@ -277,7 +278,8 @@ func (g Grants) RemoveEnded(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The ssh-agent may also hold a grant that the user got under another name.
+	// Check all grants as well as the user's own, because the ssh-agent may hold a grant that was requested under
+	// another user name.
 	for _, list := range []func(context.Context) ([]api.GrantView, error){reads.OwnGrants, reads.Grants} {
 		views, err := list(ctx)
 		if err != nil {

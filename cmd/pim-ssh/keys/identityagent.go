@@ -45,7 +45,8 @@ func IdentityAgents(getenv func(string) string) []string {
 
 // identityAgentBy returns the IdentityAgent that ssh takes from these options, or "".
 func identityAgentBy(options ...string) string {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second) // the user's Match exec may hang
+	// Set a timeout, because a "Match exec" command in the user's ssh_config may hang.
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	ssh := exec.CommandContext(ctx, "ssh", append(options, "-T", "-G", "pim-ssh.invalid")...)
 	ssh.WaitDelay = time.Second

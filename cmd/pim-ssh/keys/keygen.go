@@ -19,17 +19,18 @@ func (f Finder) Keygen(ctx context.Context, mayAsk bool, input []byte, args ...s
 	cmd := exec.CommandContext(ctx, "ssh-keygen", args...)
 	cmd.Stdin = bytes.NewReader(input)
 	cmd.Stderr = &complaint
-	cmd.Env = append(os.Environ(), "SSH_AUTH_SOCK=") // the caller has already tried the ssh-agent
+	cmd.Env = append(os.Environ(), "SSH_AUTH_SOCK=") // Hide the ssh-agent from ssh-keygen, because the caller has already tried it.
 
-	// Without a terminal and without "force", ssh-keygen sends the first line of its input to the device as the PIN,
-	// which uses up an attempt. When an askpass program fails or is missing, it sends no PIN.
+	// Without a terminal, set SSH_ASKPASS_REQUIRE=force. Otherwise ssh-keygen sends the first line of its input to the
+	// device as the PIN, which uses up an attempt. If the askpass program fails or is missing, no PIN is sent.
 	switch {
 	case !mayAsk || f.NoInput:
-		cmd.SysProcAttr = withoutTerminal() // OpenSSH before 8.4 ignores "force"
+		cmd.SysProcAttr = withoutTerminal() // Also detach from the terminal, because OpenSSH before 8.4 ignores SSH_ASKPASS_REQUIRE.
 		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=force", "SSH_ASKPASS=false")
 	case !term.HasTTY():
 		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=force")
-	// If there is a display, ssh-keygen would otherwise try an askpass program, even if none is installed.
+	// Make ssh-keygen prompt on the terminal. If there is a display, it would otherwise try an askpass program, even if
+	// none is installed.
 	case os.Getenv("SSH_ASKPASS_REQUIRE") == "":
 		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=never")
 	}

@@ -75,7 +75,8 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	now := g.Clock()
 	slices.SortFunc(saved, func(a, b client.Request) int { return Prefer(*a.Grant, *b.Grant, now) })
 	admitted := func(host statement.HostName) statement.Time {
-		known, _ := g.KnownHosts(string(host)) // on error the time is zero, so no grant is replaced
+		// On error the admission time is zero, so the loop below keeps the grant that it chose first.
+		known, _ := g.KnownHosts(string(host))
 		return known[host].Token.AdmittedAt()
 	}
 
@@ -85,8 +86,8 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 			continue
 		}
 		for name, host := range loginNames(r.Grant, g.HostsOf(*r.Grant)) {
-			// A grant that predates the host's admission does not work there, so a newer grant takes over the name.
-			// admitted is slow because it verifies the host, so it is called last.
+			// A grant that was requested before the host was admitted does not work there, so a newer grant takes over
+			// the link. admitted() verifies the host, which is slow, so it is called last.
 			if other := logins[name]; other == nil ||
 				(other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < admitted(host)) {
 				logins[name] = r.Grant
@@ -128,7 +129,7 @@ func Prefer(a, b broker.Grant, now statement.Time) int {
 }
 
 func relink(target, link string) error {
-	want, _ := os.Stat(target) // Link reports the same error
+	want, _ := os.Stat(target) // if the target is missing, os.Link fails below too
 	if have, err := os.Stat(link); err == nil && os.SameFile(have, want) {
 		return nil
 	}

@@ -19,7 +19,7 @@ import (
 // Wanted describes the key that a user is about to have listed in the policy.
 type Wanted struct {
 	Name         string                   // the key that the user chose (see Finder); "" means any
-	Touch        client.Touch             // anything but NoTouch requires a security key that supports it
+	Touch        client.Touch             // any value except NoTouch requires a security key with that capability (touch or PIN)
 	Taken        func(statement.Key) bool // reports the keys that cannot be used; may be nil
 	NoPassphrase bool                     // create a key without asking for a passphrase
 }
@@ -30,9 +30,9 @@ type Own struct {
 	Name string // a key name (see Finder) that works from any working directory
 }
 
-// keyKinds lists, for each touch requirement, the files in ~/.ssh that may hold a suitable key, and ssh-keygen's
-// options for creating the first of them. A public key does not show whether it requires a PIN, so only the file that
-// pim-ssh creates is accepted for client.Verified.
+// keyKinds lists, for each touch requirement, the files in ~/.ssh that may hold a suitable key. The options make
+// ssh-keygen create such a key, under the first file name. If a PIN is required (client.Verified), only the file that
+// pim-ssh creates is accepted, because a public key does not show whether it needs a PIN.
 var keyKinds = map[client.Touch]struct{ files, options []string }{
 	client.NoTouch:  {[]string{"id_ed25519", "id_ecdsa", "id_rsa"}, []string{"-t", "ed25519"}},
 	client.Touched:  {[]string{"id_ed25519_sk", "id_ecdsa_sk", pinKeyFile}, []string{"-t", "ed25519-sk"}},

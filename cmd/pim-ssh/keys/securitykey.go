@@ -26,8 +26,8 @@ type securityKeys struct {
 	touch      client.Touch
 }
 
-// SignPayload tries each key once, and stops at a wrong PIN. If all keys sign without the PIN that is required, it
-// returns such a signature, for the caller to refuse.
+// SignPayload tries each key once, and stops at a wrong PIN. If a PIN is required but no key uses one, it returns a
+// signature made without a PIN, which the caller then refuses.
 func (s securityKeys) SignPayload(ctx context.Context, kind statement.Kind, payload []byte) (proof statement.Proof, err error) {
 	var failed error
 	for _, key := range s.all {

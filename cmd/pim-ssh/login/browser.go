@@ -30,7 +30,7 @@ func browserCommand(getenv func(string) string, system, address string) []string
 		return nil
 	case system == "darwin":
 		return []string{"open", address}
-	case system == "windows": // cmd's start would split the address at each &
+	case system == "windows": // Avoid cmd.exe's "start" command, which would split the URL at each &.
 		return []string{"rundll32", "url.dll,FileProtocolHandler", address}
 	}
 	return nil
@@ -114,7 +114,7 @@ func startBrowser(words []string) <-chan error {
 	if err == nil {
 		cmd.Stderr = stderr
 	}
-	go func() { // ends with the browser, or with the process
+	go func() { // This goroutine runs until the browser or pim-ssh exits.
 		defer stderr.Close()
 		if err := cmd.Run(); err != nil {
 			failed <- fmt.Errorf("the browser %s failed: %w%s", words[0], err, complaint(stderr))
@@ -138,6 +138,7 @@ func OpenBrowser(env *cli.Env, address string) bool {
 	if command == nil {
 		return false
 	}
-	go func() { env.Term.Warn("%s", <-startBrowser(command)) }() // blocks until exit if the browser succeeds
+	// Unless the browser fails, this goroutine stays blocked until pim-ssh exits.
+	go func() { env.Term.Warn("%s", <-startBrowser(command)) }()
 	return true
 }

@@ -16,7 +16,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// usualPorts are tried in turn. They are fixed because some providers compare the port of a redirect address.
+// usualPorts are the ports to try, in order, for the login callback. They are fixed because some identity providers
+// check the port of the redirect URI.
 var usualPorts = []int{7480, 7481, 7482}
 
 const callbackPath = "/callback"
@@ -27,11 +28,13 @@ type callback struct {
 	server *http.Server
 	state  string
 
-	browserWaits bool // the answer came over HTTP rather than being pasted, so a browser expects a page
+	// browserWaits is true if a browser delivered the redirect and expects a page. It is false if the user pasted the
+	// URL.
+	browserWaits bool
 
 	answers chan url.Values // the query of the provider's redirect; received only once
 	page    chan string     // the text to send to the waiting browser
-	shown   chan struct{}   // closed once that text has been sent
+	shown   chan struct{}   // closed once the result page has been sent to the browser
 	closed  chan struct{}
 }
 
@@ -97,7 +100,7 @@ func (c *callback) parsePasted(line string) (url.Values, bool) {
 	if match == nil {
 		return nil, false
 	}
-	answer, _ := url.ParseQuery(match[1]) // it skips malformed parameters, as receive does
+	answer, _ := url.ParseQuery(match[1]) // Ignore malformed parameters, as the HTTP handler does.
 	return answer, c.hasState(answer)
 }
 

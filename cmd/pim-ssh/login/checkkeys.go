@@ -12,7 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// fetchKeys returns the keys that hosts would use.
+// fetchKeys returns the identity provider's signing keys, as hosts would see them.
 func (r *report) fetchKeys(ctx context.Context, p *provider) []idtoken.Key {
 	if p.KeysURL == "" {
 		return p.Keys
@@ -26,7 +26,8 @@ func (r *report) fetchKeys(ctx context.Context, p *provider) []idtoken.Key {
 	return set.Keys
 }
 
-// checkCA returns an error if brokers and hosts would refuse the certificate that this computer sees.
+// checkCA returns an error if brokers and hosts would refuse the identity provider's TLS certificate, as seen from this
+// computer.
 func checkCA(ctx context.Context, from policy.KeySource) error {
 	if from.CA == "" {
 		return nil

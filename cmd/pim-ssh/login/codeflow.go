@@ -24,8 +24,10 @@ import (
 type browsing struct {
 	port      int // the callback port; 0 lets listen choose
 	noBrowser bool
-	maySkip   bool              // let Enter skip the login; Ctrl-C would also kill an ssh that has another key to try
-	timeout   statement.Seconds // 0 means defaultTimeout
+	// maySkip lets the user press Enter to skip the login. Ctrl-C would also kill the calling ssh, which may have
+	// another key to try.
+	maySkip bool
+	timeout statement.Seconds // 0 means defaultTimeout
 }
 
 const defaultTimeout statement.Seconds = 5 * 60

@@ -33,8 +33,8 @@ func openDeployment(env *cli.Env, signedPolicy []byte) (*cli.Connection, error) 
 	return env.Join(settings, signedPolicy)
 }
 
-// connect opens a deployment, and updates its policy if a broker answers. command is suggested to a user who has not
-// joined yet.
+// connect opens a deployment, and updates its policy if a broker answers. If the user has not joined yet, the error
+// suggests the given command.
 func connect(ctx context.Context, env *cli.Env, signedPolicy []byte, command string) (*cli.Connection, error) {
 	c, err := openDeployment(env, signedPolicy)
 	if errors.Is(err, client.ErrNotJoined) {

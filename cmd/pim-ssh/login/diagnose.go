@@ -30,7 +30,8 @@ type report struct {
 
 // remark is a problem or a warning, with its fix.
 type remark struct {
-	About string `json:"about"` // a setting under issuers in the policy, a claim, "provider", "token" or "clock"
+	// What the remark concerns: an issuer setting in the policy, a token claim, "provider", "token" or "clock".
+	About string `json:"about"`
 	Text  string `json:"text"`
 	Cure  string `json:"cure"`
 }
@@ -117,7 +118,8 @@ func (r *report) checkToken(t trial) {
 	r.checkListedSubject(t)
 }
 
-// checkListedSubject warns if the user who logged in may be a listed user for whom the policy has a different subject.
+// checkListedSubject warns if the user who logged in seems to be listed in the policy, but with a different OIDC
+// subject.
 func (r *report) checkListedSubject(t trial) {
 	users := []statement.Person{t.user}
 	if r.SignIn != nil {
@@ -217,7 +219,7 @@ const claimCure = "add the claim's scope to scopes in the policy, configure the 
 // checkUse warns if a valid token would not give the access that the stewards probably expect.
 func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
 	entry := doc.Issuers[r.Issuer]
-	// Other users may need the claim, even if no role of the user who runs the check does.
+	// Warn about an unusable account claim even if this user's roles do not need it, because other users' roles may.
 	isWarned := slices.ContainsFunc(r.Warnings, func(w remark) bool { return w.About == "account" })
 	if entry.Account != "" && r.SignIn.Person.FromDirectory() && r.SignIn.Account == "" && !isWarned {
 		r.warning("account", accountCure, "the token's %s claim is %q, so you have no account of your own on hosts",

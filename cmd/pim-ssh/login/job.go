@@ -84,8 +84,8 @@ func (j Job) signIn(ctx context.Context, c *cli.Connection) error {
 	return saveKey()
 }
 
-// jobKey returns the key of an earlier step of this job, or else a new one. Brokers let only the key that made a request
-// cancel it, so the last step could not clean up after a key that was replaced.
+// jobKey returns the key that an earlier step of this CI job used, or else a new key. Brokers let only the key that
+// made a request cancel it, so with a new key the job's last step could not clean up.
 func jobKey(c *cli.Connection, path string, machines []statement.Person) (_ client.SignIn, save func() error, _ error) {
 	if last, isOwn := earlierStep(c); isOwn && slices.Contains(machines, last.Machine) {
 		return client.SignIn{Key: last.Key, KeyName: last.KeyName}, func() error { return nil }, nil

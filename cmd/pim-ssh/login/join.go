@@ -71,7 +71,8 @@ func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
 	switch line, isAddress := cutAddress(o.file); {
 	case !isAddress:
 		return readChainFile(o.file)
-	case len(o.recoveryKeys) > 0: // the hash is that of the first revision, whose brokers may be gone
+	// For a recovery, fetch all revisions: the hash identifies the first revision, whose brokers may no longer exist.
+	case len(o.recoveryKeys) > 0:
 		chain, err = policycmd.FetchAll(ctx, line.Address, line.Pin)
 	default:
 		chain, err = api.FetchHistory(ctx, line, func(uint64) {})
@@ -166,8 +167,9 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 	return person, nil
 }
 
-// maySignIn reports whether a user without a listed key may join anyway, to log in with SSO later. It is false if they
-// gave --user or --key, or joined as a listed user before, because they should then be told that their key is missing.
+// maySignIn reports whether a user without a listed key may join anyway, to log in with SSO later. It is false if the
+// user gave --user or --key, or has joined with a listed key before. Such a user should be told that their key is
+// missing.
 func maySignIn(env *cli.Env, doc *policy.Document, typed cli.Settings) bool {
 	before, _ := env.ReadSettings() // empty if the user has not joined yet
 	_, listed := doc.People[before.Person]
@@ -184,7 +186,8 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 	if err != nil && maySignIn(env, old.Policy(), settings) {
 		return old, settings, nil // the next command that reaches a broker fetches the revisions
 	}
-	if err != nil && broker.KindOf(unlisted) == broker.Invalid { // no newer file would help
+	// A newer policy would not fix this kind of error, so do not suggest getting one.
+	if err != nil && broker.KindOf(unlisted) == broker.Invalid {
 		return nil, settings, unlisted
 	}
 	if err != nil {
@@ -211,8 +214,9 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 	return c, found, err
 }
 
-// findSettings completes what the user typed. If they named no key and the ssh-agent has none, it tries the key with
-// which they joined before, and then the usual files in ~/.ssh. With an error it returns what was typed.
+// findSettings fills in the user and key that the command line left out. If no key was given and the ssh-agent has
+// none, it tries the key that the user last joined with, and then the usual files in ~/.ssh. On error it returns the
+// settings unchanged.
 func findSettings(ctx context.Context, env *cli.Env, doc *policy.Document, typed cli.Settings) (cli.Settings, error) {
 	candidates := []cli.Settings{typed}
 	if typed == (cli.Settings{}) {

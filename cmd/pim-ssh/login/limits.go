@@ -36,7 +36,8 @@ func (r *report) checkGroups(entry policy.Issuer, token idtoken.Claims) bool {
 	case entry.Groups == "":
 	case claims.GroupsLeftOut(entry, token):
 		r.problem("groups", groupsCure, "you are in too many groups, so the identity provider omitted the %s claim", entry.Groups)
-	case strings.ContainsAny(one, ",[") && !strings.Contains(one, "="): // not an LDAP name such as cn=dba,ou=groups
+	// The value looks like several groups in one string. An LDAP name such as cn=dba,ou=groups does not count.
+	case strings.ContainsAny(one, ",[") && !strings.Contains(one, "="):
 		r.warning("groups", groupListCure, "several groups in one string are not supported, so %q counts as one group", quoted(one))
 	case len(all) > 0 && slices.Max(all) == "" && len(token.Keys(entry.Groups)) == 0:
 		r.warning("groups", groupListCure, "the %s claim is empty, or has a shape that is not supported", entry.Groups)

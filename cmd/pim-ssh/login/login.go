@@ -144,7 +144,7 @@ func (o options) needsSSO(ctx context.Context, env *cli.Env, signedPolicy []byte
 
 	c, err := openDeployment(env, signedPolicy)
 	if err != nil {
-		return false // the login without SSO reports the same error
+		return false // fall back to a key login, which will report this error
 	}
 	doc := c.Policy()
 	if !doc.HasSSO() {
@@ -281,7 +281,7 @@ const blockTimeout = 3 * time.Second
 // checkNotBlocked returns an error if the brokers reject the new SSO session. If no broker answers, the user finds out
 // with the next command. A listed key works without the session, and the client warns when it falls back to that key.
 func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) error {
-	if s.Key.SecurityKey() { // the check would need another touch
+	if s.Key.SecurityKey() { // Skip the check, because it would need another touch of the security key.
 		return nil
 	}
 	brokers, err := c.API(ctx)
@@ -304,8 +304,8 @@ func OnDemand(ctx context.Context, c *cli.Connection, need client.SignInNeed) er
 	return err
 }
 
-// signIn runs an SSO login, then verifies and saves the session. least is the minimum time for which the session should
-// stay valid.
+// signIn runs an SSO login, then verifies and saves the session. The last argument is the minimum time for which the
+// session should stay valid.
 func signIn(ctx context.Context, c *cli.Connection, o options, least statement.Seconds) (*policy.SignIn, error) {
 	doc := c.Policy()
 	name, err := chooseIssuer(doc, o.issuer)
@@ -417,8 +417,8 @@ func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.I
 // usualWait is how much time a login allows for approvers to answer a request.
 const usualWait statement.Seconds = 60 * 60
 
-// maxAge returns how long ago the user may have authenticated. It leaves enough of the SSO session for the wait for
-// approval plus the longest grant of any role that depends on this identity provider.
+// maxAge returns the OIDC max_age: how long ago the user may have authenticated. The value is chosen so that the SSO
+// session outlasts the wait for approval and the longest grant. Only roles that depend on this identity provider count.
 func maxAge(doc *policy.Document, issuer statement.IssuerName, least statement.Seconds) statement.Seconds {
 	for name, role := range doc.Roles {
 		if _, rests := doc.Exposure(name)[issuer]; rests {

@@ -51,8 +51,9 @@ func newProvider(name statement.IssuerName, entry policy.Issuer) (*provider, err
 	return &provider{name: name, Issuer: entry, client: client}, nil
 }
 
-// discoveryLimit explains a deliberate restriction. By default, all user flows of an Azure AD B2C tenant share one
-// issuer, so without it a token from the public sign-up flow would be accepted too.
+// discoveryLimit is the hint for a deliberate restriction: the discovery document must be under the issuer's URL. By
+// default, all user flows of an Azure AD B2C tenant share one issuer, so a token from the public sign-up flow would
+// otherwise be accepted too.
 const discoveryLimit = "a discovery document that is not below the issuer is not supported; in Azure AD B2C, set the " +
 	"Issuer (iss) claim to the form with /tfp/"
 
@@ -95,8 +96,8 @@ func isHTTPS(address string) bool {
 	return err == nil && u.Scheme == "https" && u.Host != ""
 }
 
-// failure classifies err as an untrusted TLS certificate, an outage or a bad response. otherwise describes the last
-// case.
+// failure classifies err as an untrusted TLS certificate, an outage or a bad response. The first argument is the
+// message for a bad response.
 func (p *provider) failure(otherwise string, err error) error {
 	var (
 		certificate *tls.CertificateVerificationError

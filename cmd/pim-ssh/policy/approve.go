@@ -51,7 +51,7 @@ func approveCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// connectToProposal connects and returns the proposed revision. Its hash must start with hash, which may be empty.
+// connectToProposal connects and returns the proposed revision. If a hash prefix is given, the revision must match it.
 func connectToProposal(ctx context.Context, env *cli.Env, hash string) (*cli.Connection, *client.Proposal, error) {
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -109,9 +109,9 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 
 const declineIt = "pim-ssh policy decline --why \"…\""
 
-// checkStillWaits fails if, while the user was reviewing a proposed revision, it was withdrawn or declined or one of
-// its signers was blocked. The client must check this, because brokers adopt any revision with enough signatures, even
-// if it is no longer pending.
+// checkStillWaits fails if a proposed revision was withdrawn or declined while the user reviewed it, or if a signer has
+// been blocked. The client must check this, because brokers adopt any revision with enough signatures, even if it is no
+// longer pending.
 func checkStillWaits(ctx context.Context, c *cli.Connection, r revision) error {
 	p, err := c.Proposal(ctx)
 	if err != nil {

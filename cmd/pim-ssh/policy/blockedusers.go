@@ -21,7 +21,7 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	if c == nil {
 		return nil
 	}
-	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // brokers of 0.1.0 have no such route
+	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // Ignore the error: brokers of version 0.1.0 lack this endpoint.
 
 	isBlocked := map[statement.Key]bool{}
 	newest := map[statement.Person]broker.BlockedKey{}

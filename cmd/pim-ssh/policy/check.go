@@ -120,8 +120,8 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 			env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 		}
 	}
-	// --strict ignores warnings about joined lines. A tool that wraps long lines causes them even when the values are
-	// correct, and the author cannot avoid that.
+	// --strict ignores warnings about YAML values that span several lines. A tool that wraps long lines causes those
+	// warnings even when the values are correct, and the author cannot avoid that.
 	if strict && len(warnings) > len(file.Joined) {
 		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}

@@ -20,7 +20,7 @@ type custodianSigner struct {
 }
 
 // findCustodians opens the custodians' key files. Call it before signing, so that a wrong file does not leave a partly
-// signed revision at the brokers. It returns nil if next needs no custodian's signature.
+// signed revision at the brokers. It returns nil if the new revision needs no custodian's signature.
 func findCustodians(ctx context.Context, c *cli.Connection, files []string, next *policy.Document) ([]custodianSigner, error) {
 	if need, err := c.Policy().Signatures(next, nil); err != nil || need.Needed == 0 {
 		return nil, err
@@ -85,7 +85,7 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodia
 // breakglass.delay. The user may have no listed key, so this function cannot read anything but the policy from the
 // brokers.
 func EditAsCustodians(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
-	if a := c.Announced(); a != nil { // hosts are already counting down that revision's delay
+	if a := c.Announced(); a != nil { // Do not replace a delayed revision, because hosts are already counting down its delay.
 		return broker.Refusef(broker.Conflict, "run this command again after that", "another revision %d takes effect at %s",
 			a.Revision, c.Time(a.From))
 	}

@@ -69,7 +69,8 @@ func diffFiles(ctx context.Context, env *cli.Env, old, path string) error {
 	return printDifference(env, old, path, &before.Document, &after.Document)
 }
 
-// printDifference prints what changes. A change is an error, as in diff, so that scripts notice it.
+// printDifference prints the differences between two policies. Like diff(1), it fails if there are any, so that scripts
+// notice.
 func printDifference(env *cli.Env, from, to string, before, after *policy.Document) error {
 	changes := policyfile.Difference(before, after)
 	if env.JSON() {

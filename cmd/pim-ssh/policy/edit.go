@@ -30,9 +30,11 @@ func ProposeEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change
 }
 
 // Edit makes a change to policy.yaml, keeping its comments and layout, and proposes the result. It shows the change and
-// asks before it signs, and it writes the file only once the brokers have the revision. If they have it already, it
-// signs nothing. A file that is an older revision also gets the changes that were published since. Edit refuses a file
-// that differs from the policy in force in any other way. It prints only to stderr.
+// asks before signing, and writes the file only once the brokers have the revision. If the brokers already have the
+// change, nothing is signed. Edit prints only to stderr.
+//
+// If the file matches an older revision, Edit also brings it up to date. A file with any other difference from the
+// current policy is refused.
 func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) (Outcome, error) {
 	lock, err := takeTurn(ctx, c, flags)
 	if err != nil {
@@ -50,7 +52,7 @@ func takeTurn(ctx context.Context, c *cli.Connection, flags EditFlags) (io.Close
 		return nil, err
 	}
 	if err := c.Update(ctx); err != nil {
-		_ = lock.Close() // nothing was written
+		_ = lock.Close()
 		return nil, err
 	}
 	return lock, nil
@@ -61,7 +63,9 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	if err != nil {
 		return Outcome{}, err
 	}
-	if p.wasOutdated { // The user may have reverted these changes on purpose, so tell them before they sign.
+	// The edit also adds published changes that the file lacks. Warn before signing, because the user may have reverted
+	// them on purpose.
+	if p.wasOutdated {
 		current := p.chain.Current()
 		says := p.before.Next(p.chain, current.Expires)
 		c.Term.Warn("%s is an older revision, so it also gets these published changes: %s", p.before.path,
@@ -189,10 +193,10 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	return p, nil
 }
 
-// differsOnlyBy reports whether the source is the policy in force with a change. An interrupted command leaves such a
-// file behind, and so does a revision that was declined.
+// differsOnlyBy reports whether the given change is the only difference between the file and the current policy. That
+// happens after an interrupted command or a declined revision.
 func (s source) differsOnlyBy(change Change, chain policy.Chain) bool {
-	if s.isInForce(chain) { // already published; applying a removal again would fail
+	if s.isInForce(chain) { // The file is already published. Do not apply the change again, because repeating a removal would fail.
 		return true
 	}
 	wanted, err := exported(chain)

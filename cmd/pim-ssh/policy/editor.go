@@ -71,7 +71,8 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 		env.Term.Warn("your changes are saved in %s; to continue, run pim-ssh policy edit, and copy them from there", draft.Name())
 		return err
 	}
-	if bytes.Equal(p.after.text, start.text) { // an editor that does not wait may still have the draft open
+	// Keep an unchanged draft file, because an editor that returned immediately may still have it open.
+	if bytes.Equal(p.after.text, start.text) {
 		env.Term.Info("if your editor is still open, your changes stay in %s; set EDITOR to a command that waits, "+
 			"such as \"code --wait\", run pim-ssh policy edit, and copy them from there", draft.Name())
 		return err
@@ -79,13 +80,12 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 	return cmp.Or(err, os.Remove(draft.Name()))
 }
 
-// planByHand prepares an edit in the user's editor. The result's after field holds the text that the editor starts
-// with.
+// planByHand prepares an edit in the user's editor. The text that the editor starts with is returned in p.after.
 func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plannedEdit, err error) {
 	if err := checkSteward(c); err != nil {
 		return p, err
 	}
-	if waiting, _ := c.Proposal(ctx); waiting != nil { // submit reports any error
+	if waiting, _ := c.Proposal(ctx); waiting != nil { // Ignore the error here; it is reported when the revision is submitted.
 		return p, anotherIsWaiting(c, waiting)
 	}
 

@@ -30,7 +30,7 @@ func (j joined) readEffects(ctx context.Context, r *revision) {
 func affectedAccess(ctx context.Context, c *cli.Connection, r revision) (lines []string) {
 	grants, grantsErr := c.UnverifiedGrants(ctx)
 	requests, requestsErr := cli.Read(ctx, c, (*api.Client).Requests)
-	if err := cmp.Or(grantsErr, requestsErr); err != nil { // stewards must be able to sign anyway
+	if err := cmp.Or(grantsErr, requestsErr); err != nil { // Report the error as a note, because stewards must be able to sign anyway.
 		return []string{"cannot show which grants end: " + err.Error()}
 	}
 

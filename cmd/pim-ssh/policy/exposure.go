@@ -13,8 +13,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// printExposures says what compromised providers could do, if the policy has any. It prints each sentence once, with
-// all the roles that it applies to.
+// printExposures says what an attacker could do by compromising the policy's identity providers. It prints each
+// sentence once, with all the roles that it applies to.
 func printExposures(env *cli.Env, doc *policy.Document) {
 	var sentences, untouched []string
 	now := env.Clock()

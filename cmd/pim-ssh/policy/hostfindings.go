@@ -25,9 +25,9 @@ const (
 	maxHosts = 20
 )
 
-// hostFindings returns the hosts that report that break-glass is broken or overdue for a drill, and the hosts that
-// cannot record sessions. The stewards may be able to fix that in the next revision. It returns nothing if the policy
-// has neither custodians nor recordings, or if the user has not joined or may not read host reports.
+// hostFindings returns two lists of hosts: those where break-glass is broken or overdue for a drill, and those that
+// cannot record sessions. The stewards may be able to fix that in the next revision. Both lists are empty if the policy
+// uses neither feature, or if the user cannot read host reports.
 func hostFindings(ctx context.Context, env *cli.Env, doc *policy.Document) (breakglass, recording []hostFindingsJSON) {
 	if doc.Breakglass == nil && doc.Recordings == nil {
 		return nil, nil

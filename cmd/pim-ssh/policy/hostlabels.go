@@ -9,8 +9,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// ProposeLabels is a hosts.Proposer. It also edits a policy.yaml that lists host_labels, which would otherwise undo the
-// change when it is next proposed.
+// ProposeLabels proposes a change of host labels, and implements hosts.Proposer. If policy.yaml has a host_labels
+// section, that is updated too, so that proposing the file later does not undo the change.
 func ProposeLabels(ctx context.Context, c *cli.Connection, flags EditFlags, relabel hosts.Relabel) error {
 	lock, err := takeTurn(ctx, c, flags)
 	if err != nil {
@@ -41,7 +41,8 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, flags EditFlags, rela
 	}
 
 	outcome, err := editInTurn(ctx, c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
-		if c.Chain().Ref() != base.Ref() { // the newer revision may have relabelled the same hosts
+		// Give up if another revision was published meanwhile, because it may have relabelled the same hosts.
+		if c.Chain().Ref() != base.Ref() {
 			return lostRace(c, base, true)
 		}
 		e.SetHostLabels(base.Current(), next)

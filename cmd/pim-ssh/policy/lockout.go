@@ -12,8 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// lockoutWarnings returns warnings about changes that leave no auditor, or that a later revision could not repair if
-// they contain a mistake.
+// lockoutWarnings warns about a revision that leaves no auditor, and about changes in which a mistake could not be
+// repaired by a later revision.
 func lockoutWarnings(before, next *policy.Document) (lines []string) {
 	if next.Revision == 1 {
 		return nil

@@ -23,9 +23,9 @@ func sharesBroker(a, b *policy.Document) bool {
 	return false
 }
 
-// checkNotOfOtherProfile refuses a revision that replaces all brokers with those of another deployment that this computer
-// has joined. Hosts and users would lose contact with their own. Unknown brokers are allowed, because a restore onto
-// new machines has them.
+// checkNotOfOtherProfile refuses a revision that replaces all brokers with those of another deployment that this
+// computer has joined. Hosts and users would lose contact with their own brokers. Unknown brokers are allowed, because
+// a restore onto new machines needs them.
 func checkNotOfOtherProfile(env *cli.Env, chain policy.Chain, next *policy.Document) error {
 	if chain.Ref().Revision == 0 || sharesBroker(chain.Current(), next) {
 		return nil

@@ -134,7 +134,7 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	if err := c.editFile(ctx, env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
 		return err
 	}
-	joined, _ := env.Connect(ctx) // nil on error; editing the file needs no deployment
+	joined, _ := env.Connect(ctx) // On error the connection is nil. That is fine, because editing the file works without a deployment.
 	warnOfRemovedKeys(ctx, env, joined, &c.before, &c.after)
 	return nil
 }
@@ -266,8 +266,8 @@ func (c *personChange) changeKeys() error {
 	return c.removeNamed(c.removeKeys, c.before.People[c.person].Keys, "key", func(key statement.Key) { c.editor.RemoveKey(c.person, key) })
 }
 
-// removeNamed calls remove for each key in held that matches one of the names. what is "key" or "passkey", for error
-// messages.
+// removeNamed calls the remove callback for each of the user's keys that matches one of the names. The "what" argument
+// is the noun for error messages: "key" or "passkey".
 func (c *personChange) removeNamed(names []string, held []statement.Key, what string, remove func(statement.Key)) error {
 	if len(held) == 0 && len(names) > 0 {
 		return cli.Missing("pim-ssh policy show", "%s has no %s", c.person, what)

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// complete completes names from the policy that the command would change: the file, or with --propose the current one.
+// complete returns a shell completion for names in the policy. It reads policy.yaml, or the published policy if
+// --propose is set.
 func (c *personChange) complete(env *cli.Env, names func(*policy.Document) []string) cobra.CompletionFunc {
 	return cli.Complete(env, func(_ context.Context, to *cli.Connection, _ string) []string {
 		if file, err := readSource(sourcePath(env, c.flags.Path)); err == nil && !c.propose {

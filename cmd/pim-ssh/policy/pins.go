@@ -16,8 +16,9 @@ import (
 // pinHosts adds pins to the next revision for keys that no longer belong to an operator, or that need stronger MFA from
 // now on. A pin lists what the key has signed so far, so that it cannot enrol more hosts.
 //
-// Without --pin-hosts (asked), it pins only if the policy already has version 5 or later, which older programs cannot
-// read. A failure is then only a warning, because nothing must prevent stewards from removing an operator.
+// Without the --pin-hosts flag, pins are added only if the policy already has version 5 or later, because older
+// programs cannot read that version. A failure is then only a warning, because nothing must prevent stewards from
+// removing an operator.
 func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.Document, asked bool) (warning string, _ error) {
 	keys := lint.UnpinnedKeys(chain, next)
 	if !asked { // A key that was removed earlier may have been misused since, so it is pinned only at a steward's request.
@@ -61,8 +62,8 @@ func (j joined) addPins(ctx context.Context, next *policy.Document, keys []state
 	return nil
 }
 
-// checkPinsAreComplete refuses a new revision whose pins miss a host that was enrolled after the revision was signed.
-// Publishing it would make that host unusable.
+// checkPinsAreComplete refuses a new revision if a key that it pins has enrolled another host since the revision was
+// signed. The pin does not list that host, so publishing would make the host unusable.
 func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
 	chain := c.Chain()
 	for _, proof := range proofs[min(uint64(len(proofs)), chain.Ref().Revision):] {

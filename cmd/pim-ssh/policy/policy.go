@@ -71,7 +71,7 @@ func writeTemplate(env *cli.Env, path string) error {
 	return nil
 }
 
-// template has no valid keys, so that nobody signs it by accident.
+// template is the policy.yaml that policy init writes. It has no valid keys, so that nobody signs it by accident.
 const template = `# The pim-ssh access policy: who may request which role, and who must approve. See policy.yaml(5).
 # Nothing is allowed by default, and an unknown or misspelt key is an error.
 #
@@ -137,7 +137,7 @@ func readFile(env *cli.Env, path string) (policyfile.File, error) {
 	return file, err
 }
 
-// printNotes says how values were read that could also mean something else, such as a date without a time.
+// printNotes tells the user how ambiguous values were interpreted, such as a date without a time.
 func printNotes(env *cli.Env, notes policyfile.Errors) {
 	printRemarks(env.Term.Info, "note", notes)
 }

@@ -25,7 +25,7 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 	}
 	for name, host := range hosts {
 		if host.Token.Pool != "" || poolenrol.CheckOutside(c.Policy(), host.Token) != nil {
-			continue // a pool host, or a conflict that predates this revision
+			continue // skip pool hosts, and name conflicts that existed before this revision
 		}
 		if err := poolenrol.CheckOutside(next, host.Token); err != nil {
 			return cli.Denied("choose another pattern; or, if that machine no longer exists: pim-ssh host remove "+string(name),

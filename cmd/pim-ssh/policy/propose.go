@@ -98,7 +98,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 				lifetime = keptTerm(cmd.Context(), c)
 			}
 			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
-			file.Document.Pins = nil // the pins of earlier revisions stay in force
+			file.Document.Pins = nil // Do not repeat the previous revision's Pins, which stay in force anyway.
 			flags.isEdit = true
 			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},
@@ -188,7 +188,8 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := r.checkABrokerAnswers(ctx, c.Env); err != nil {
 		return err
 	}
-	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" { // custodians' signatures skip the delay
+	// A revision that custodians sign skips the delay, so a waiting revision is no obstacle.
+	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" {
 		return err
 	}
 	if err := checkPinsAreComplete(ctx, c, r.proofs()); err != nil {
@@ -213,7 +214,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if j.knowsAnother(*r) {
 		return lostRace(c, r.before, r.isEdit)
 	}
-	if len(r.proof.Signatures) > 0 { // somebody else proposed it
+	if len(r.proof.Signatures) > 0 { // another steward proposed this revision
 		if err := checkStillWaits(ctx, c, *r); err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ import (
 type published struct {
 	chain     policy.Chain
 	announced *policy.Document // the next revision, if it is waiting for its delay to end
-	waiting   *policy.Document // the next revision, if it is waiting for signatures and this user may know that
+	waiting   *policy.Document // the proposed revision that still needs signatures, if this user may see it
 }
 
 // readPublished fetches the policy from a broker, which must authenticate with a key from the newest known revision. It

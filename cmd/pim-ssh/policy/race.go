@@ -11,16 +11,16 @@ import (
 // isOvertaken reports whether the brokers have adopted another revision with the same number.
 func isOvertaken(ctx context.Context, c *cli.Connection, r revision) bool {
 	if c.Chain().Place(r.ref()) == policy.Ahead {
-		_ = c.Update(ctx) // if no broker answers, assume that r was not overtaken
+		_ = c.Update(ctx) // if no broker answers, assume that there is no competing revision
 	}
 	return c.Chain().Place(r.ref()) == policy.Foreign
 }
 
-// lostRace returns the error for a change that was overtaken by another revision. The connection must already have the
-// revision after base.
+// lostRace returns the error for a change that failed because someone else published a revision first. The connection
+// must already have fetched that revision.
 func lostRace(c *cli.Connection, base policy.Chain, isEdit bool) error {
 	hint := "run this command again"
-	if !isEdit { // the same file would undo the other revision
+	if !isEdit { // Proposing the same file again would undo the other revision's changes.
 		hint = "add the changes that pim-ssh policy log shows to policy.yaml, then run: pim-ssh policy propose"
 	}
 	doc, _ := c.Chain().At(base.Ref().Revision + 1)

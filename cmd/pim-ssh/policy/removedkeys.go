@@ -94,6 +94,6 @@ func readKeyUses(ctx context.Context, c *cli.Connection) (standing.KeyUses, []br
 	if err != nil {
 		return standing.KeyUses{}, nil, err.Error()
 	}
-	blocked, _ := brokers.BlockedKeys(ctx) // brokers of 0.1.0 have no such route
+	blocked, _ := brokers.BlockedKeys(ctx) // Ignore the error: brokers of version 0.1.0 lack this endpoint.
 	return uses, blocked, ""
 }

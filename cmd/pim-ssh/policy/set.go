@@ -29,7 +29,8 @@ func setCommand(env *cli.Env) *cobra.Command {
 }
 
 func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) error {
-	if len(settings) == 2 && !strings.Contains(settings[0]+settings[1], "=") { // KEY VALUE, as in git config
+	// Also accept "KEY VALUE" as two arguments, like git config.
+	if len(settings) == 2 && !strings.Contains(settings[0]+settings[1], "=") {
 		settings = []string{settings[0] + "=" + settings[1]}
 	}
 	if err := CheckSettings(settings, setExample+"; to name a file, use --policy"); err != nil {
@@ -76,7 +77,8 @@ func CheckSettings(settings []string, hint string) error {
 	return nil
 }
 
-// ApplySettings applies KEY=VALUE arguments. Each KEY is relative to the YAML path in below.
+// ApplySettings applies KEY=VALUE arguments to the policy. The optional last arguments are a YAML path that is prefixed
+// to each KEY.
 func ApplySettings(e *policyfile.Editor, settings []string, below ...string) {
 	for _, setting := range settings {
 		key, value, _ := strings.Cut(setting, "=")

@@ -200,7 +200,7 @@ func newRevisionJSON(before, doc *policy.Document, proof statement.Proof) revisi
 	}
 	entry := revisionJSON{Revision: doc.Revision, Hash: proof.Hash(), Expires: doc.Expires,
 		Changes: policyfile.Difference(before, doc)}
-	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // already verified as part of the chain
+	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // cannot fail: the revision has already been verified
 	signed, _ := stewards.Signatures(doc, signers)
 	entry.Signers = signed.Stewards
 	entry.Custodians = signed.Custodians

@@ -42,7 +42,9 @@ type signFlags struct {
 	file, out, chain, person, custodian string
 	first, pinHosts, upgrade            bool
 
-	isEdit bool // the revision is one change to the policy in force, so it cannot undo another revision
+	// isEdit is true if the revision applies one change to the current policy, and so cannot undo another revision as
+	// an outdated file could.
+	isEdit bool
 }
 
 // signedJSON is what policy sign prints with -o json.
@@ -54,7 +56,7 @@ type signedJSON struct {
 	Needed     int            `json:"needed"`
 	Complete   bool           `json:"complete"`
 
-	// These are set only if custodians have signed or must sign.
+	// The custodian counts are set only if custodians have signed or must sign.
 	Custodians       int `json:"custodians,omitzero"`
 	CustodiansNeeded int `json:"custodians_needed,omitzero"`
 }
@@ -120,7 +122,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 		return err
 	}
 
-	// Scripts have always signed their own file without --yes, so only a user at a terminal is asked.
+	// Ask for confirmation only on a terminal, because existing scripts sign their own files without --yes.
 	if !flags.Yes && term.IsTerminal(os.Stdin) {
 		if err := r.confirm(ctx, env, flags.custodian != "", flags.Yes, "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
 			return err
@@ -133,8 +135,8 @@ func isChainFile(data []byte) bool {
 	return bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte(`{"payload"`))
 }
 
-// draft builds the unsigned revision that follows chain from a policy file. It runs the checks and prints the warnings
-// for the first signer.
+// draft builds the next revision from a policy file, without signing it. It runs the checks and prints the warnings for
+// the first signer.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	next := file.Next(chain, env.Clock().Add(file.Lifetime))
 	if err := checkNotOfOtherProfile(env, chain, &next); err != nil {
@@ -192,8 +194,8 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 	return j.warnOfSecondSignature(*r)
 }
 
-// chainToFollow returns the chain that the new revision follows. If the user has joined that deployment, it also
-// returns their connection to it.
+// chainToFollow returns the policy history that the new revision will extend. If the user has joined that deployment,
+// it also returns their connection to it.
 func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.Chain, joined, error) {
 	switch {
 	case flags.first && flags.chain != "":
@@ -236,12 +238,12 @@ type revision struct {
 	before policy.Chain // the earlier revisions; zero for the first revision
 	doc    *policy.Document
 	proof  statement.Proof // the payload, and the signatures collected so far
-	isEdit bool            // see signFlags.isEdit
+	isEdit bool            // the revision applies one change to the current policy
 
-	labelEffects hosts.LabelEffects // see readEffects
-	affected     term.Field         // the grants and requests that it ends or changes
+	labelEffects hosts.LabelEffects // how the revision's label changes affect hosts and access
+	affected     term.Field         // the grants and requests that the revision ends or changes
 	summary      *term.Card         // shown instead of the full changes if the terminal has already shown them
-	isConfirmed  bool               // the signer has seen it and agreed
+	isConfirmed  bool               // the signer has seen the revision and agreed to sign it
 }
 
 // newRevision returns a revision that nobody has signed yet.
@@ -254,7 +256,8 @@ func newRevision(before policy.Chain, next policy.Document) (revision, error) {
 	return revision{before: before, doc: doc, proof: statement.Proof{Payload: payload}}, err
 }
 
-// signedBy returns the document whose stewards must sign: the revision before, or the first revision itself.
+// signedBy returns the policy that lists the stewards who must sign this revision. That is the previous revision,
+// except that the first revision lists its own signers.
 func (r revision) signedBy() *policy.Document {
 	if r.doc.Revision == 1 {
 		return r.doc
@@ -269,7 +272,7 @@ func (r revision) ref() statement.PolicyRef {
 // proofs returns the earlier revisions followed by this one.
 func (r revision) proofs() []statement.Proof { return append(r.before.Export(), r.proof) }
 
-// newWarnings returns the warnings of policy check that apply to after but not to before.
+// newWarnings returns the lint warnings that the new policy has and the old policy does not.
 func newWarnings(before, after *policy.Document, now statement.Time) (lines []string) {
 	known := map[string]bool{}
 	for _, warning := range lint.Warnings(before, now) {
@@ -394,7 +397,8 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	if err := context.Cause(ctx); err != nil { // the user pressed Ctrl-C while waiting for brokers
 		return err
 	}
-	if err := checkReplaceable(flags.out); err != nil { // before signing, because a signature cannot be taken back
+	// Check the output file before signing, because a signature cannot be taken back.
+	if err := checkReplaceable(flags.out); err != nil {
 		return err
 	}
 
@@ -429,7 +433,8 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	return printSigned(env, r, path, complete, announced)
 }
 
-// complete reports whether the revision has enough signatures. announced is set if it takes effect only after a delay.
+// complete reports whether the revision has enough signatures. The first result is non-nil if the revision takes effect
+// only after a delay.
 func (r revision) complete() (announced *policy.Announced, complete bool, err error) {
 	if r.doc.Revision == 1 {
 		_, err = policy.Genesis(r.proof)

@@ -111,7 +111,8 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 			return nil, err
 		}
 	}
-	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, touch) // addSignature checks the PIN
+	// addSignature later checks that a required PIN was entered.
+	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, touch)
 }
 
 // checkSecurityKeysAreListed refuses a revision that must be signed with security keys if too few stewards have one in

@@ -34,7 +34,8 @@ func (j joined) knowsAnother(r revision) bool {
 	return j.c.Chain().Place(r.ref()) == policy.Foreign
 }
 
-// checkFollows refuses somebody else's revision that does not follow the newest one of the joined deployment.
+// checkFollows refuses to co-sign a revision unless it is based on the newest revision of the deployment that the user
+// joined.
 func (j joined) checkFollows(r revision, file string) error {
 	switch {
 	case j.c == nil:
@@ -117,7 +118,8 @@ func (j joined) addSignature(ctx context.Context, r *revision, signer ssh.Signer
 		return err
 	}
 	r.proof = r.proof.Add(signed.Signatures...)
-	if _, err := r.signatures(); err != nil { // only a signature shows whether a security key asked for its PIN
+	// Check after signing, because only the signature shows whether a security key asked for its PIN.
+	if _, err := r.signatures(); err != nil {
 		return cli.Denied("sign with a key created with: ssh-keygen -t ed25519-sk -O verify-required", "%v", err)
 	}
 	if j.c == nil {

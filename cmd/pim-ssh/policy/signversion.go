@@ -61,8 +61,9 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	return nil
 }
 
-// upgradeSSO raises a revision to policy.SSOVersion if the steward asked for that, or if it adds SSO and all hosts and
-// brokers are new enough. Otherwise only a feature of that version raises it, because older clients then stop working.
+// upgradeSSO raises a revision's policy version to policy.SSOVersion in two cases: the steward passed --upgrade, or the
+// revision adds SSO and all hosts and brokers are new enough. Otherwise the version rises only when a feature needs it,
+// because older clients then stop working.
 func (j joined) upgradeSSO(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document, asked bool) {
 	if next.V >= policy.SSOVersion || !next.HasSSO() {
 		return
@@ -99,7 +100,7 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 		return nil, err
 	}
 	cluster, err := brokers.Cluster(ctx)
-	if err != nil { // brokers of 0.2.0 do not show stewards the cluster
+	if err != nil { // Brokers of version 0.2.0 do not let stewards read the cluster status.
 		return append(hostObstacles(seen, version), obstacle{
 			"the brokers did not report which rules they support: " + err.Error(),
 			"ask an operator to check pim-ssh cluster status, and upgrade pim-ssh-broker where it is old"}), nil

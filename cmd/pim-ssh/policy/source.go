@@ -47,7 +47,7 @@ type source struct {
 	text []byte
 	policyfile.File
 
-	isExported bool // exported from the policy in force; path is then only a name for messages
+	isExported bool // the text was generated from the current policy, and path is only a name for messages
 }
 
 func readSource(path string) (source, error) {
@@ -87,7 +87,7 @@ func (s source) replace(text []byte) error {
 	return cli.RewriteFile(s.path, text)
 }
 
-// with returns the source after a change. It refuses a result that is not a valid policy.
+// with returns a copy of the policy file with a change applied. It fails if the result is not a valid policy.
 func (s source) with(change Change) (source, error) {
 	editor := policyfile.NewEditor(s.path, s.text)
 	if err := change(editor, &s.Document); err != nil {
@@ -116,7 +116,7 @@ func (s source) caughtUp(chain policy.Chain) (source, bool) {
 	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 {
 		return s, false
 	}
-	for range 2 { // the second pass corrects the defaults that the first one changed
+	for range 2 { // Make up to two passes, because the first pass's edits can change the defaults of other settings.
 		says := s.Next(chain, 0)
 		next, err := s.with(func(e *policyfile.Editor, _ *policy.Document) error {
 			e.CatchUp(&says, chain.Current())
@@ -130,7 +130,7 @@ func (s source) caughtUp(chain policy.Chain) (source, bool) {
 	return s, false
 }
 
-// canCatchUp reports whether the source is the policy in force, or can be edited to be.
+// canCatchUp reports whether the file matches the current policy, or can be brought up to date automatically.
 func (s source) canCatchUp(chain policy.Chain) bool {
 	if s.isInForce(chain) {
 		return true
@@ -139,8 +139,8 @@ func (s source) canCatchUp(chain policy.Chain) bool {
 	return ok
 }
 
-// changesTo returns the differences between doc and the revision that the source would produce after chain. It ignores
-// the expiry date and the pins, which policy.yaml does not contain.
+// changesTo returns the differences between doc and the revision that signing this file would produce. It ignores the
+// expiry date and the pins, which policy.yaml does not contain.
 func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
 	next := s.Next(chain, doc.Expires)
 	return policyfile.Difference(&doc, &next)

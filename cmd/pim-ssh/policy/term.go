@@ -10,9 +10,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// A revision's term is how long it is valid. A revision contains its expiry date but not its signing date, so the term
-// is counted from when the brokers received it. That time is unverified, so the steward is shown the result, and it has
-// the same upper limit as a term in policy.yaml.
+// A revision's term is its validity period. A revision contains its expiry date but not its signing date, so the term
+// is counted from when the brokers received the revision. That time is unverified, so the computed term is shown to the
+// steward, and is capped like a term in policy.yaml.
 
 const (
 	longestTerm = 366 * statement.Day
@@ -46,7 +46,9 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	}
 
 	why := "the brokers cannot tell the term of revision %d"
-	if known { // The term was probably a typo, such as 3m for three months. Keeping it would cause a second outage.
+	// Such a short validity period was probably a typo, such as 3m for three months. Keeping it would cause a second
+	// outage.
+	if known {
 		why = "revision %d was valid for at most an hour"
 	}
 	term = max(policyfile.Lifetime, wholeDays(doc.Expires.Sub(c.Clock())))

@@ -10,10 +10,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// nearestRevision returns the recent revision that is most similar to next, and the number of differences. The newest
-// wins a tie. The policy.yaml behind next was most likely based on that revision.
+// nearestRevision guesses which recent revision a draft policy was based on. It returns the most similar revision and
+// the number of differences. The newest revision wins a tie.
 func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.Document, distance int) {
-	const searched = 50 // each comparison reads the whole policy
+	const searched = 50 // Limit how many revisions are searched, because each comparison reads the whole policy.
 	keepsLabels := maps.EqualFunc(next.LabelsByHost(), chain.Current().LabelsByHost(), maps.Equal)
 	keepsAddresses := maps.EqualFunc(next.HostAddresses, chain.Current().HostAddresses, slices.Equal)
 	next.Expires = 0 // policy.yaml has no expiry date, version or pins, so ignore them
@@ -29,7 +29,9 @@ func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.
 			continue
 		}
 
-		if keepsLabels { // A file without host_labels inherits the current labels, so they say nothing about its age.
+		// Ignore the labels: a file without host_labels inherits the current ones, so they do not show how old the file
+		// is.
+		if keepsLabels {
 			next.HostLabels = doc.HostLabels
 		}
 		if keepsAddresses {
@@ -56,8 +58,8 @@ func usersOnlyIn(doc, other *policy.Document) (count int) {
 	return count
 }
 
-// warnOfUndoing lists the published changes that next would revert, if it seems to come from an outdated copy of
-// policy.yaml.
+// warnOfUndoing lists the published changes that a new revision would revert, if it seems to come from an outdated copy
+// of policy.yaml.
 func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	base, _ := nearestRevision(chain, *next)
 	current := *chain.Current()
@@ -69,7 +71,7 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	}
 }
 
-// warnOfReturningKeys warns about keys that an earlier revision removed and that next lists again.
+// warnOfReturningKeys warns about keys that an earlier revision removed and that the new revision lists again.
 func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	for _, person := range slices.Sorted(maps.Keys(next.People)) {
 		for _, key := range next.People[person].Keys {

@@ -15,7 +15,7 @@ import (
 // Upcoming is a revision that waits for signatures, or for its delay.
 type Upcoming struct {
 	Revision uint64
-	Proposal *client.Proposal // nil if it has all its signatures
+	Proposal *client.Proposal // nil if the revision has all its signatures
 	From     statement.Time   // when a fully signed revision takes effect
 
 	Changes  []string

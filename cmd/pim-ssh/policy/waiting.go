@@ -14,14 +14,14 @@ func (r revision) waits() bool {
 	if !before.Delays(r.doc) {
 		return false
 	}
-	have, _ := r.signatures() // the callers refuse invalid signatures
+	have, _ := r.signatures() // Ignore the error: callers already refuse invalid signatures.
 	return have.Needed == 0 && len(have.Custodians) < before.Breakglass.Needed
 }
 
 // timing tells the next signer when the revision takes effect. It is empty for a policy without a delay.
 func (r revision) timing(asCustodian bool) []string {
 	before := r.before.Current()
-	have, _ := r.signatures() // the callers refuse invalid signatures
+	have, _ := r.signatures() // Ignore the error: callers already refuse invalid signatures.
 	delay := text.DurationInOneUnit(before.Stewards.Delay)
 	switch {
 	case before.Stewards.Delay == 0:

@@ -75,8 +75,8 @@ func (f accessFilter) warnOfUnknown(c *cli.Connection, isEnrolled bool) {
 	}
 }
 
-// read returns the matching grants that are open, and those that ended early but that some host has not confirmed as
-// ended.
+// read returns the active and scheduled grants that match the filter. It also returns the matching grants that ended
+// early, if some host has not confirmed the end.
 func (f accessFilter) read(ctx context.Context, c *cli.Connection) (open openGrants, ends []api.EarlyEnd, err error) {
 	var enrolled map[statement.HostName]client.Host
 	if f.host != "" {

@@ -35,8 +35,8 @@ func printAdminGrant(c *cli.Connection, r client.Request) error {
 	return nil
 }
 
-// warnOfHiddenActivity warns a user who may see a grant, because they can revoke it, but may not see its activity. The
-// grant would otherwise look unused.
+// warnOfHiddenActivity warns if the user may not see a grant's logins and commands, because the grant would otherwise
+// look unused. That affects users who see the grant only because they can revoke it.
 func warnOfHiddenActivity(c *cli.Connection, r client.Request) {
 	doc := c.Policy()
 	holder := fsm.Signer{Person: r.Person, SignIn: r.SignedIn}

@@ -49,8 +49,8 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 // cancelByID cancels the user's request or grant. With a full ID, it works even if the broker's copy fails
 // verification, because a user must always be able to give up access.
 func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlags) error {
-	// With --wait, trust the g- prefix. Otherwise a broker could skip the hosts' confirmation by showing the grant as a
-	// pending request.
+	// With --wait, treat an ID that starts with g- as a grant, whatever the broker says. Otherwise a broker could skip
+	// the hosts' confirmation by showing the grant as a pending request.
 	granted := flags.wait != nil && strings.HasPrefix(id, "g-")
 
 	r, err := c.Find(ctx, id)
@@ -116,7 +116,7 @@ func cancelOwn(ctx context.Context, c *cli.Connection, stem broker.Stem, granted
 		return notPending
 	}
 	if r, err := c.Find(ctx, string(stem.Request())); err == nil && r.Grant == nil && r.State(c.Clock()) != api.Pending {
-		return notPending // it was denied or withdrawn, so there is no grant to end
+		return notPending // the request was denied or withdrawn, so there is no grant to end
 	}
 
 	err := end(ctx, c, statement.Return, string(stem.Grant()), flags)

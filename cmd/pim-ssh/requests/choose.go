@@ -15,8 +15,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// takeID sets up cmd to call run with one ID. list supplies the candidates for shell completion, and for an interactive
-// choice if the ID is omitted. hint is a command that lists IDs, for error messages.
+// takeID sets up a command that takes one ID and passes it to run(). list() supplies the candidates for shell
+// completion, and for an interactive choice if the ID is omitted. The hint, shown in errors, is a command that lists
+// IDs.
 func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Context, *cli.Connection) ([]client.Request, error),
 	run func(ctx context.Context, c *cli.Connection, id string) error) {
 	cmd.ValidArgsFunction = cli.CompleteIDs(env, list)

@@ -43,7 +43,7 @@ func completeSubject(env *cli.Env, candidates ...cli.Candidates) cobra.Completio
 		role, scope, scoped := strings.Cut(typed, "@")
 		if !scoped || len(args) > 0 {
 			found, directive := cli.CompleteFirst(env, candidates...)(cmd, args, typed)
-			return found, directive | cobra.ShellCompDirectiveNoSpace // an @ may follow
+			return found, directive | cobra.ShellCompDirectiveNoSpace // add no space, because the user may continue with @SCOPE
 		}
 		var found []cobra.Completion
 		env.Quietly(cmd.Context(), func(ctx context.Context, c *cli.Connection) {

@@ -94,7 +94,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 		return err
 	}
 
-	// This format is signed into the request, and a pending request is resumed only if its reason is identical.
+	// Keep this format stable: a pending request is resumed only if its signed reason is identical.
 	body.Reason = fmt.Sprintf("%s [%s]", body.Reason, asked.commandLine())
 	return submitOrResume(ctx, c, body, flags)
 }
@@ -156,8 +156,8 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	return hostRequest{report}, nil
 }
 
-// isOwnAccount reports whether named is the user's own account. Like the brokers, it ignores case for SSO users, whose
-// account claim may be capitalised differently from the account on a host.
+// isOwnAccount reports whether the named account is the user's own. Like the brokers, it ignores case for SSO users,
+// whose account claim may be capitalised differently from the account on a host.
 func isOwnAccount(person statement.Person, own, named statement.Account) bool {
 	return own == named || (person.FromDirectory() && own.Folded() == named.Folded())
 }

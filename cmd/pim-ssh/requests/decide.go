@@ -32,7 +32,7 @@ type Choice struct {
 	Code     string // a TOTP or recovery code; this and the following fields apply only to approve
 	Duration string
 	Hosts    []string
-	valid    string // how long the approval stays valid while others are missing
+	valid    string // how long the approval stays valid while other approvals are missing
 }
 
 // decisionJSON is what approve and deny print with -o json.
@@ -85,7 +85,8 @@ func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Comm
 	}
 	takeID(env, cmd, "pim-ssh inbox", inboxRequests, func(ctx context.Context, c *cli.Connection, id string) error {
 		if cmd.Flags().NArg() == 0 {
-			flags.yes = false // a line in a list shows too little to sign without confirmation
+			// Ignore --yes if the request was picked from a list, which shows too little to sign without confirmation.
+			flags.yes = false
 		}
 		return decide(ctx, c, id, *flags)
 	})
@@ -213,8 +214,8 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	return decision, err
 }
 
-// narrowHosts checks that the named hosts belong to a request or grant, and returns them. Its hosts are those in listed
-// or, if that is empty, those that match covered.
+// narrowHosts checks that the named hosts belong to a request or grant, and returns them. The allowed hosts are given
+// as a list or, if the list is empty, as a filter.
 func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.HostName, covered api.HostFilter,
 	named []string) ([]statement.HostName, error) {
 	if len(listed) > 0 {
@@ -238,7 +239,7 @@ func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.Host
 	return chooseHosts(slices.Sorted(maps.Keys(found.Hosts)), named)
 }
 
-// chooseHosts returns the named hosts. It fails if one of them is not in requested.
+// chooseHosts returns the named hosts. It fails if any of them was not requested.
 func chooseHosts(requested []statement.HostName, named []string) ([]statement.HostName, error) {
 	left := map[statement.HostName]bool{}
 	for _, name := range named {

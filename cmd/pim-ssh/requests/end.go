@@ -62,8 +62,8 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 		return withdraw(ctx, c, stem, related, flags.reason)
 	}
 
-	// With --wait, trust the g- prefix. Otherwise a broker could skip the hosts' confirmation by showing the grant as a
-	// pending request.
+	// With --wait, treat an ID that starts with g- as a grant, whatever the broker says. Otherwise a broker could skip
+	// the hosts' confirmation by showing the grant as a pending request.
 	mustBeGrant := timeout > 0 && strings.HasPrefix(id, "g-")
 	if how == statement.Revoke && !mustBeGrant && related.last(c.Clock()) == nil {
 		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending {
@@ -85,8 +85,8 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	return err
 }
 
-// grantsToEnd returns the related grants that a host could still honour, each after the grant that it extends. It adds
-// the grant that the user typed, with only its ID set, if there are no others or if related does not account for it.
+// grantsToEnd returns a grant and its extensions, in order, leaving out those that have expired. If that leaves
+// nothing, or the brokers did not list the grant that the user typed, it adds that grant with only its ID set.
 func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now statement.Time) (grants []broker.Grant) {
 	for _, r := range related.unexpired(now) {
 		grants = append(grants, *r.Grant)
@@ -100,8 +100,9 @@ func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now state
 	return grants
 }
 
-// submitEnds ends grants. One signature is usually enough, because brokers end a grant's extensions with it. It returns
-// the result for the first grant that it ended or, with an error, the ID of the grant that failed.
+// submitEnds ends grants. One signature is usually enough, because brokers end a grant's extensions together with the
+// grant. It returns the result for the first grant that was ended. On error, the result holds the ID of the grant that
+// failed.
 func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []broker.Grant, mayBeEnded bool) (endJSON, error) {
 	open := cli.Keep(grants, func(g broker.Grant) bool { return g.Ended == nil })
 	if len(open) == 0 {
@@ -187,7 +188,7 @@ func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	if err == nil {
 		return answer.Index, "", nil
 	}
-	if mayBeEnded && broker.KindOf(err) == broker.Conflict { // someone else may have ended it in the meantime
+	if mayBeEnded && broker.KindOf(err) == broker.Conflict { // someone else may have ended the grant in the meantime
 		earlier = howEnded(ctx, c, body.Grant)
 		if earlier != "" {
 			return 0, earlier, nil
@@ -196,8 +197,8 @@ func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	return 0, "", err
 }
 
-// howEnded returns how a grant was ended, and "" if it was not or cannot be read. Expiry does not count, because the
-// extensions of an expired grant may be active.
+// howEnded returns how a grant was ended early. It returns "" if the grant was not ended, or cannot be read. Expiry
+// does not count, because the extensions of an expired grant may be active.
 func howEnded(ctx context.Context, c *cli.Connection, id string) statement.How {
 	var ended *broker.Ended
 	if r, err := c.Grant(ctx, id); err == nil {
@@ -307,7 +308,7 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	}
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
 		hint := listHint(how)
-		// Probably a misspelt user name, for which access list suggests a correction.
+		// The argument is probably a misspelt user name. Suggest "access list --user", which offers a correction.
 		if how == statement.Revoke && !strings.Contains(id, "-") {
 			hint += " --user " + cli.ShellWord(id)
 		}

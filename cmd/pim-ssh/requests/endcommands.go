@@ -55,7 +55,7 @@ type endFlags struct {
 	noWait bool
 	wait   *string // nil without --wait
 
-	mustSign bool // fail if the grant has already ended, even if wait is set
+	mustSign bool // fail if the grant has already ended, even with --wait
 }
 
 // timeout returns how long the hosts have to confirm the end, and 0 without --wait.
@@ -90,7 +90,7 @@ func endCommand(env *cli.Env, how statement.How, cmd *cobra.Command) *cobra.Comm
 	return cmd
 }
 
-// listHint is the command that lists what can be ended in this way.
+// listHint returns the command that lists the IDs that the user could revoke or cancel.
 func listHint(how statement.How) string {
 	if how == statement.Revoke {
 		return "pim-ssh access list"

@@ -28,8 +28,8 @@ func withdraw(ctx context.Context, c *cli.Connection, stem broker.Stem, related 
 	return problem
 }
 
-// stopIfPending handles revoke for a request that has no grant yet, by denying or withdrawing it. If the last approval
-// reaches the brokers first, it returns wasPending false, so that the caller revokes the grant.
+// stopIfPending handles pim-ssh revoke for a request that has no grant yet, by denying or withdrawing the request. If
+// the request is approved in the meantime, it returns false, so that the caller revokes the grant.
 func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, flags endFlags) (wasPending bool, _ error) {
 	r, isPending := findIfPending(ctx, c, stem)
 	if !isPending {

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	hostsTimeout = 5 * time.Second        // how long the hosts of an ended grant may take to report, without --wait
-	hostsPause   = 100 * time.Millisecond // polling interval per thousand hosts, since each response lists them all
-	slowPause    = time.Second            // added to the interval once hostsTimeout has passed
+	hostsTimeout = 5 * time.Second        // how long to wait for hosts to confirm a grant's end, without --wait
+	hostsPause   = 100 * time.Millisecond // polling interval for every thousand hosts, because each response lists all hosts
+	slowPause    = time.Second            // added to the polling interval once hostsTimeout has passed
 )
 
 // ErrUnconfirmed is wrapped by the error of End if the grant was ended, but some host has not confirmed that.
@@ -30,7 +30,7 @@ var ErrUnconfirmed = errors.New("the end is not confirmed")
 // revocationJSON says which hosts have confirmed that a grant ended early.
 type revocationJSON struct {
 	State       api.EndState          `json:"state"`
-	Until       statement.Time        `json:"until,omitzero"` // sessions may run until then on the unconfirmed hosts
+	Until       statement.Time        `json:"until,omitzero"` // the time until which sessions may still run on the unconfirmed hosts
 	Hosts       int                   `json:"hosts"`
 	Confirmed   int                   `json:"confirmed"`
 	Unconfirmed []api.UnconfirmedHost `json:"unconfirmed"`
@@ -53,10 +53,10 @@ func newRevocationJSON(n requestview.Confirmation) *revocationJSON {
 // endWatcher tracks the hosts' confirmations that a grant has ended.
 type endWatcher struct {
 	id      broker.GrantID
-	grant   *broker.Grant        // nil unless it has been verified
+	grant   *broker.Grant        // nil unless the grant has been verified
 	reports *reader.GrantReports // nil until the grant has been read
 
-	user  statement.Person // user and hosts are set even if the grant is unverified
+	user  statement.Person // The grant's user and hosts are set even if the grant is unverified.
 	hosts []statement.HostName
 }
 
@@ -101,7 +101,8 @@ func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (*reader.End, 
 	if err := w.readGrant(ctx, c); err != nil {
 		return nil, err
 	}
-	// The broker's end time is unverified, so it must not exempt any host from confirming.
+	// Pass broker.Never, so that every host must confirm. The end time that the broker reports is unverified, and must
+	// not exempt any host.
 	end, err := w.reports.ReadEnd(ctx, broker.Never)
 	if end == nil {
 		return nil, cmp.Or(err, requestview.ErrNoEarlyEnd)

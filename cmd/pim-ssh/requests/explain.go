@@ -29,25 +29,26 @@ import (
 
 // explanation is what `explain` prints: the rules, which of them block the user, who may approve, and what to run next.
 type explanation struct {
-	What        string            `json:"what"` // "db-admin@db1", an id, a host, or "refusal"
+	What        string            `json:"what"` // what is being explained: a role such as "db-admin@db1", an ID, a host, or "refusal"
 	Person      statement.Person  `json:"person"`
 	Lines       []string          `json:"says"`   // a summary of the role, host, request or grant
 	Problems    []string          `json:"stops"`  // what blocks access; empty if nothing does
 	Rules       []policyfile.Rule `json:"rules"`  // the role's rules; for a host, one item per role
 	Needs       []broker.Need     `json:"needs"`  // approvals that are missing
-	OnlyBrokers []string          `json:"unseen"` // the keys of the rules that only brokers can check
+	OnlyBrokers []string          `json:"unseen"` // the names of the role's settings that only brokers can check
 	Next        []string          `json:"next"`   // suggested next commands
 
-	Exposure []policyfile.Exposure `json:"exposure,omitempty"` // for the role, or for each role of a host
+	// What a compromised identity provider could do with the roles being explained.
+	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
 
-	title string // replaces What in the card's title, if What already names the user
+	title string // overrides the output's title, for when the What field already names the user
 }
 
 // asker is the user whose access is being explained.
 type asker struct {
 	statement.Person
 	supposed bool          // the user's SSO session is hypothetical, because of --user or --group
-	groups   []policy.Name // the groups to assume for that session
+	groups   []policy.Name // the groups to assume for the hypothetical SSO session
 }
 
 // ExplainCommand is pim-ssh explain.
@@ -359,7 +360,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 			c.Time(r.Grant.Until))}
 		e.Problems = append(whyEnded(c, r), whyUnusable(ctx, c, r)...)
 		e.Next = nextForGrant(ctx, c, r, now)
-		if len(r.Labels) == 0 { // for a request by label, only one host was fetched
+		if len(r.Labels) == 0 { // Skip this for a request by label, because only one of its hosts was fetched.
 			e.addMissingHosts(c.Env, *r.Grant, hosts)
 		}
 	case r.Invalid != nil && state == api.Pending:
@@ -377,10 +378,11 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 	return e, nil
 }
 
-// addMissingHosts says which of the hosts that a grant names are gone, and drops the commands that log in to them.
+// addMissingHosts reports the grant's hosts that are no longer enrolled, and drops the suggested ssh commands for them.
 func (e *explanation) addMissingHosts(env *cli.Env, g broker.Grant, found client.FoundHosts) {
 	for _, name := range g.Hosts {
-		if _, isEnrolled := found.Hosts[name]; isEnrolled || found.Enrolled == 0 { // brokers hide all hosts from some users
+		// A host count of zero proves nothing, because brokers hide all hosts from some users.
+		if _, isEnrolled := found.Hosts[name]; isEnrolled || found.Enrolled == 0 {
 			continue
 		}
 		logins := ssh.LoginCommands(env, g, []statement.HostName{name})

@@ -103,8 +103,8 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	return finishDraft(ctx, c, body, hosts, flags)
 }
 
-// findLastGrant returns the grant to extend: the one that expires last among those that are related to id and cover the
-// hosts. Extending an earlier one would overlap time that is already granted.
+// findLastGrant returns the grant to extend. Among the given grant and its extensions, it picks the last to expire that
+// covers the hosts. Extending an earlier grant would overlap time that is already granted.
 func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []string) (client.Request, Related, error) {
 	var related Related
 	typed, err := c.Find(ctx, id)
@@ -128,7 +128,8 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 
 // warnOfRunningGrant tells a user who requests a role again that the new grant does not keep their sessions open.
 func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request) {
-	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants) // newest first; on error, there is just no warning
+	// The grants come newest first. Ignore the error, because they are needed only for a warning.
+	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants)
 	for _, g := range own {
 		isRunning := g.Phase == broker.PhaseActive || summary.Body[statement.Request](g.Dossier.Request).Extends != ""
 		isSameAccess := g.Person == r.Person && g.Role == r.Role && mayShareHost(g.Hosts, r.Hosts)
@@ -140,7 +141,7 @@ func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request
 	}
 }
 
-// extendNotice is how long before a grant's window ends `status` shows the command that extends it.
+// extendNotice is how long before a grant expires that pim-ssh status starts to suggest extending it.
 const extendNotice statement.Seconds = 30 * 60
 
 // printStartsAndEnds says when waiting grants start, and which active ones end soon.

@@ -48,20 +48,20 @@ func InboxCommand(env *cli.Env) *cobra.Command {
 type Item struct {
 	Key  string   // unique in the inbox; for a review, the grant's ID or the session's hash
 	Row  []string // one value for each column of inboxHeader
-	Task string   // a sentence, for an item that has no Row
+	Task string   // the description of a task, which is printed instead of a table row
 	json any
 	Next string // a hint with the command that handles the item
 
 	at   statement.Time // when the item arrived; if zero, the text in Row is shown
 	tone term.Tone      // the colour of the ROLE column
 
-	isEarly bool // a review of access that has not ended, which cannot be signed yet
+	isEarly bool // the item is a review that cannot be signed yet, because the access has not ended
 
 	// A terminal shows a request's reason alone in the WHY column, and the notes about it under the table.
 	reason string
 	notes  []string
 
-	addDetails func(*Item) // asks the brokers for more, so it runs only when the item is printed; may be nil
+	addDetails func(*Item) // addDetails, if set, fetches more details from the brokers. It runs only when the item is printed.
 }
 
 func (item Item) withDetails() Item {
@@ -82,7 +82,8 @@ func (item Item) cells(c *cli.Connection) []term.Cell {
 	return cells
 }
 
-// printNotes prints what cells leaves out on a terminal. The notes are results, so --quiet does not hide them.
+// printNotes prints the item's notes, which the table omits on a terminal. They are printed as results, so --quiet does
+// not hide them.
 func (item Item) printNotes(t *term.Terminal) {
 	if t.Columns() == 0 {
 		return
@@ -233,7 +234,7 @@ type Inbox struct {
 	skipped  int      // requests that failed verification
 	Reviews  []Item   // emergency grants and break-glass sessions to review
 	Policy   []Item   // access reviews, and tasks for stewards
-	Unread   []string // a warning for each part that could not be read
+	Unread   []string // a warning for each part of the inbox that could not be read
 }
 
 // HasInbox reports whether the user can receive requests or policy tasks, now or after renewing an expired SSO session.
@@ -278,12 +279,12 @@ func ReadInbox(ctx context.Context, c *cli.Connection) (in Inbox, err error) {
 	return in, context.Cause(ctx)
 }
 
-// IsEmpty reports whether every part was read, and nothing waits.
+// IsEmpty reports whether the whole inbox was read and has no items.
 func (in Inbox) IsEmpty() bool {
 	return len(in.requests)+in.skipped+len(in.Reviews)+len(in.Policy)+len(in.Unread) == 0
 }
 
-// Warn names the parts that could not be read.
+// Warn prints a warning for each part of the inbox that could not be read.
 func (in Inbox) Warn(c *cli.Connection) {
 	for _, warning := range in.Unread {
 		c.Term.Warn("%s", warning)
@@ -336,7 +337,7 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	reviews = slices.DeleteFunc(reviews, func(r broker.Review) bool { return !fsm.MayReview(doc, r, c.Person()) })
 	held := map[broker.GrantID]api.RequestView{}
 	if len(reviews) > 0 {
-		views, _ := brokers.UnreviewedRequests(ctx) // a review without its request is marked as unverified
+		views, _ := brokers.UnreviewedRequests(ctx) // Ignore the error: a review whose request is missing is shown as unverified.
 		for _, view := range views {
 			held[view.Dossier.Stem().Grant()] = view
 		}

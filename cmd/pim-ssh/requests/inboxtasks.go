@@ -22,8 +22,8 @@ type taskJSON struct {
 	Command string `json:"command"`
 }
 
-// item returns the task as an inbox item. occasion becomes part of the key, so that --watch prints a task again when it
-// recurs.
+// item returns the task as an inbox item. The occasion argument becomes part of the item's key, so that --watch prints
+// a task again when it recurs.
 func (t taskJSON) item(occasion any, text string) Item {
 	return Item{Key: fmt.Sprint(t, occasion), json: t, Task: text, Next: t.Command}
 }
@@ -62,7 +62,7 @@ func accessReviewItems(ctx context.Context, c *cli.Connection) (items []Item, _ 
 // blockedKeyItems returns the blocked keys that the policy still lists.
 func blockedKeyItems(ctx context.Context, c *cli.Connection) (items []Item, _ error) {
 	blocked, err := block.Keys(ctx, c)
-	if broker.KindOf(err) == broker.Missing { // brokers of 0.1.0 have no such route
+	if broker.KindOf(err) == broker.Missing { // Brokers of version 0.1.0 lack this endpoint.
 		return nil, nil
 	}
 	for _, b := range blocked {

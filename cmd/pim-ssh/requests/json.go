@@ -33,21 +33,23 @@ type requestJSON struct {
 	At      statement.Time              `json:"at,omitzero"`          // the scheduled start; zero means immediately
 	Extends broker.GrantID              `json:"extends,omitzero"`     // the grant that this request extends
 	Factor  policy.FactorKind           `json:"factor,omitzero"`      // the MFA that the request's signature proves
-	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // show only: unverified facts from the brokers
+	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // unverified facts from the brokers; set only by pim-ssh show
 
-	Earlier *reader.Earlier `json:"earlier,omitzero"` // show only: earlier use of the role, for approvers
+	// The requester's earlier use of the role, for approvers; set only by pim-ssh show.
+	Earlier *reader.Earlier `json:"earlier,omitzero"`
 
 	Asker *requestview.RequesterJSON `json:"asker,omitzero"` // set if the policy has identity providers
 	// Unverified lists the users whose decisions are left out of Decisions, because their SSO tokens cannot be verified
 	// here.
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
 
-	Activity        []hosts.Activity `json:"activity,omitempty"`        // set only by show
-	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"` // set only by show, for a granted request
-	EndedWhy        string           `json:"ended_why,omitzero"`        // show only: the unverified reason for a revocation
+	Activity        []hosts.Activity `json:"activity,omitempty"`        // set only by pim-ssh show
+	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"` // set only by pim-ssh show, for a granted request
+	// The unverified reason for a revocation; set only by pim-ssh show.
+	EndedWhy string `json:"ended_why,omitzero"`
 
-	Revocation *revocationJSON   `json:"revocation,omitzero"` // set only by show, if the grant ended early
-	Continues  *continuationJSON `json:"continues,omitzero"`  // set only by show
+	Revocation *revocationJSON   `json:"revocation,omitzero"` // set only by pim-ssh show, if the grant ended early
+	Continues  *continuationJSON `json:"continues,omitzero"`  // set only by pim-ssh show
 }
 
 // signedDecisionJSON is a verified decision.
@@ -58,30 +60,31 @@ type signedDecisionJSON struct {
 
 // grantJSON is a grant as -o json prints it, derived from the verified grant proof.
 type grantJSON struct {
-	ID       broker.GrantID       `json:"id"`
-	Request  broker.RequestID     `json:"request"`
-	Person   statement.Person     `json:"person"`
-	Role     statement.RoleName   `json:"role"`
-	Hosts    []statement.HostName `json:"hosts"`
-	Labels   map[string]string    `json:"labels,omitempty"` // if Hosts is empty, these select among the role's hosts
-	Admin    statement.Admin      `json:"admin,omitzero"`
-	Accounts []statement.Account  `json:"accounts"`
-	From     statement.Time       `json:"from"`
-	Until    statement.Time       `json:"until"`
-	Phase    broker.Phase         `json:"phase"`
-	EndedBy  statement.Person     `json:"ended_by"` // empty if nobody ended the grant, or if unknown
-	EndedOn  []broker.EndedOn     `json:"ended_on,omitempty"`
-	Activity []hosts.Activity     `json:"activity,omitempty"` // set only by show
+	ID      broker.GrantID       `json:"id"`
+	Request broker.RequestID     `json:"request"`
+	Person  statement.Person     `json:"person"`
+	Role    statement.RoleName   `json:"role"`
+	Hosts   []statement.HostName `json:"hosts"`
+	// If Hosts is empty, the grant covers the role's hosts that have these labels.
+	Labels   map[string]string   `json:"labels,omitempty"`
+	Admin    statement.Admin     `json:"admin,omitzero"`
+	Accounts []statement.Account `json:"accounts"`
+	From     statement.Time      `json:"from"`
+	Until    statement.Time      `json:"until"`
+	Phase    broker.Phase        `json:"phase"`
+	EndedBy  statement.Person    `json:"ended_by"` // empty if nobody ended the grant, or if unknown
+	EndedOn  []broker.EndedOn    `json:"ended_on,omitempty"`
+	Activity []hosts.Activity    `json:"activity,omitempty"` // set only by pim-ssh show
 
-	ActivityVerdict verdict.Verdict `json:"activity_verdict,omitzero"` // set only by show
+	ActivityVerdict verdict.Verdict `json:"activity_verdict,omitzero"` // set only by pim-ssh show
 
 	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // the holder's SSO session
 	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // the user whose SSO session limits the grant's duration
-	EndedWhy   string           `json:"ended_why,omitzero"`    // show only: the unverified reason for a revocation
+	EndedWhy   string           `json:"ended_why,omitzero"`    // the unverified reason for a revocation; set only by pim-ssh show
 	Revocation *revocationJSON  `json:"revocation,omitzero"`   // set if the grant ended early
 
 	Extends   broker.GrantID    `json:"extends,omitzero"`
-	Continues *continuationJSON `json:"continues,omitzero"` // set only by show
+	Continues *continuationJSON `json:"continues,omitzero"` // set only by pim-ssh show
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {

@@ -101,7 +101,8 @@ func requestAndRun(ctx context.Context, c *cli.Connection, body statement.Reques
 	defer stop()
 
 	var resumed broker.Stem
-	if same, _ := findPending(ctx, c, body); same != nil { // left over from an earlier run of this step that was killed
+	// An earlier run of this CI step may have been killed, leaving its request pending.
+	if same, _ := findPending(ctx, c, body); same != nil {
 		resumed = same.Dossier.Stem()
 	}
 

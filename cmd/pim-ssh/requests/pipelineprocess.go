@@ -28,7 +28,8 @@ func untilCancelled(ctx context.Context) (_ context.Context, stop func()) {
 		signals = append(signals, syscall.SIGHUP)
 	}
 	brokenPipe := make(chan os.Signal, 1)
-	signal.Notify(brokenPipe, syscall.SIGPIPE) // not signal.Ignore, which the child process would inherit
+	// Catch SIGPIPE rather than ignoring it, because the child process would inherit an ignored signal.
+	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	ctx, cancel := signal.NotifyContext(ctx, signals...)
 	return ctx, func() {
 		cancel()
@@ -55,7 +56,7 @@ func runJobCommand(ctx context.Context, env *cli.Env, command []string) error {
 
 	failed := &cli.CommandFailed{Name: command[0], Code: exit.ExitCode()}
 	if status, is := exit.Sys().(syscall.WaitStatus); is && status.Signaled() {
-		failed.Code = 128 + int(status.Signal()) // as in a shell
+		failed.Code = 128 + int(status.Signal()) // shells report death by a signal as 128 plus the signal number
 	}
 	return failed
 }

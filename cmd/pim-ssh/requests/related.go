@@ -43,7 +43,8 @@ func readRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) (Rela
 	byStem := map[broker.Stem]api.RequestView{}
 	extends := map[broker.Stem]broker.Stem{}
 	for _, view := range views {
-		// A stem is derived from the request's hash, so a broker cannot forge a link between unrelated requests.
+		// The stem (the ID without r- or g-) is derived from the request's hash, so a broker cannot forge a link
+		// between unrelated requests.
 		var body statement.Request
 		if statement.DecodeStrict(view.Dossier.Request.Payload, &body) == nil {
 			byStem[view.Dossier.Stem()] = view
@@ -101,8 +102,8 @@ func (all Related) firsts() Related {
 	})
 }
 
-// Current returns the request or grant to end if the user wants to end r. That is the earliest open grant among the
-// related ones, or r itself if it is pending or no grant is open.
+// Current returns the request or grant to end if the user wants to end r. That is normally the earliest related grant
+// that is still open. If there is none, or r is pending, it returns r.
 func (all Related) Current(r client.Request, now statement.Time) client.Request {
 	open := all.openGrants(now)
 	if len(open) == 0 || r.State(now) == api.Pending {

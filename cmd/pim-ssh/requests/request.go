@@ -36,8 +36,10 @@ type requestFlags struct {
 	prompts         bool // ask on the terminal for what is missing
 	offersEmergency bool // plain ssh would also offer an emergency role
 
-	cleansUp bool                 // the caller cancels the request after any error
-	filed    func(client.Request) // if set, it is called instead of waiting, and the caller fetches the certificate
+	cleansUp bool // the caller cancels the request after any error
+	// If set, this callback receives the submitted request. The command then does not wait for a decision, and the
+	// caller fetches the certificate.
+	filed func(client.Request)
 }
 
 // Command is pim-ssh request.
@@ -232,7 +234,8 @@ func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Reque
 	if broker.KindOf(err) != broker.Conflict {
 		return err
 	}
-	if same, _ := findPending(ctx, c, body); same != nil { // submitted in the meantime from another terminal
+	// The same request may have been submitted from another terminal in the meantime.
+	if same, _ := findPending(ctx, c, body); same != nil {
 		return resume(ctx, c, *same, flags)
 	}
 	return err
@@ -266,7 +269,9 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if err != nil {
 		return err
 	}
-	if r.At != 0 && c.JSON() { // Only the brokers know whether a scheduled request expires with its window.
+	// Fetch the expiry time, because only the brokers know whether a scheduled request expires when its requested
+	// window ends.
+	if r.At != 0 && c.JSON() {
 		if filed, err := c.Find(ctx, string(r.ID())); err == nil {
 			r.Expires = filed.Expires
 		}
@@ -277,7 +282,8 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	}
 	printOwnAccountNotes(c, r)
 	hosts.PrintUnready(ctx, c, r.ID())
-	if r.Extends == "" && r.Admin == "" && !flags.cleansUp { // a workload identity's other grants belong to other jobs
+	// Do not warn a CI job, because its workload identity's other grants belong to other jobs.
+	if r.Extends == "" && r.Admin == "" && !flags.cleansUp {
 		warnOfRunningGrant(ctx, c, r)
 	}
 	return awaitGrant(ctx, c, r, private, flags, timeout)
@@ -360,8 +366,8 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	return nil
 }
 
-// awaitGrant waits for the decision, unless the flags say not to, and puts the certificate where ssh finds it. private
-// is the request's key, or nil if that is not on this machine.
+// awaitGrant waits for the decision, unless the flags say not to, and puts the certificate where ssh finds it. The
+// request's private key is nil if it is not on this machine.
 func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, private crypto.Signer, flags requestFlags,
 	timeout time.Duration) error {
 	if flags.filed != nil {
@@ -369,7 +375,8 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		return saveKey(c, r, private)
 	}
 
-	if len(r.Needs) > 0 && term.IsTerminal(c.Stderr) { // spare scripts this extra query
+	// Check for blocked approvers only on a terminal, to spare scripts the extra query.
+	if len(r.Needs) > 0 && term.IsTerminal(c.Stderr) {
 		if shown, err := c.Find(ctx, string(r.ID())); err == nil && shown.View.ApproversBlocked {
 			c.Term.Warn("warning: too many approvers are blocked to approve this%s; ask a steward (%s)", cli.Unverified,
 				cli.List(c.Policy().Stewards.People))
@@ -388,7 +395,7 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	printed := 0
 	granted, err := c.Wait(waiting, r, func(r client.Request) { printed = printApprovals(c, r, printed) })
 	if err != nil {
-		switch broker.KindOf(err) { // these kinds mean that the request is over, so suggest a new one
+		switch broker.KindOf(err) { // If the error means that the request is over, suggest making a new request.
 		case broker.Denied, broker.Conflict, broker.Expired:
 			err = cli.WithHint(err, requestCommandLine(r))
 		}
@@ -422,7 +429,7 @@ func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private cr
 		broker.KindOf(reason) != broker.Unavailable {
 		return nil
 	}
-	if c.Stdout != nil { // under plain ssh, the warning would appear after the shell's next prompt
+	if c.Stdout != nil { // Skip the warning under plain ssh, where it would appear after the shell's next prompt.
 		warnStillOpen(c, r)
 	}
 	return saveKey(c, r, private)
@@ -439,7 +446,7 @@ func saveKey(c *cli.Connection, r client.Request, private crypto.Signer) error {
 	return c.Grants.SaveKey(r.Dossier.Stem(), private)
 }
 
-// printApprovals prints the decisions that have not been printed yet, and returns the new value for printed.
+// printApprovals prints the decisions that have not been printed yet, and returns how many have been printed in total.
 func printApprovals(c *cli.Connection, r client.Request, printed int) int {
 	for _, d := range r.Decisions[min(printed, len(r.Decisions)):] {
 		if d.Unverified != nil {
@@ -467,7 +474,8 @@ func printMissing(c *cli.Connection, r client.Request) {
 // printGrant says until when the grant lasts, and prints the ssh commands that work now.
 func printGrant(c *cli.Connection, r client.Request, where string) error {
 	if c.Term.Short() {
-		scope := summary.Some(summary.Where(r.Grant.Hosts, r.Grant.Labels), ",") // approvers may have narrowed it
+		// Use the grant's hosts, because approvers may have allowed fewer than were requested.
+		scope := summary.Some(summary.Where(r.Grant.Hosts, r.Grant.Labels), ",")
 		c.Term.Info("granted %s on %s until %s", cli.ShortID(r.Grant.ID), scope, grantEnd(c, r))
 	}
 	c.Term.Detail("granted %s until %s; certificate in: %s", r.Grant.ID, grantEnd(c, r), where)
@@ -487,7 +495,8 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 		logins = logins[:min(len(logins), 1)]
 	}
 	for _, line := range logins {
-		c.Term.Bytes([]byte(line + "\n")) // Result would double the backslash of CORP\alice
+		// Write raw bytes, because Term.Result would double the backslash in an account such as CORP\alice.
+		c.Term.Bytes([]byte(line + "\n"))
 	}
 
 	switch {

@@ -95,7 +95,7 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, activity)), nil
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %[1]s", stem.Grant())
-	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // the provider's key is gone for good
+	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // The identity provider has retired the signing key that is needed to verify the request.
 		c.Term.Warn("%s; see the audit log: pim-ssh audit show %s", err, stem.Grant())
 		if u, found := reader.FindUnverified(ctx, c.Client, string(stem), err); found {
 			card, _ := unverifiedDetails(ctx, c, u)
@@ -128,7 +128,7 @@ func SignReview(ctx context.Context, c *cli.Connection, stem broker.Stem, why st
 }
 
 // showOpenReview shows the activity of an ended emergency grant that brokers remember only because it awaits review. If
-// id matches no such grant, it returns missing.
+// the ID matches no such grant, it returns the error that the caller passed in.
 func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing error) error {
 	found, err := reviewsNamed(ctx, c, id)
 	if err != nil || len(found) != 1 {
@@ -170,7 +170,7 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 	switch len(found) {
 	case 0:
 		if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
-			return stem, nil // let the brokers explain why it cannot be reviewed
+			return stem, nil // let the brokers explain why the grant cannot be reviewed
 		}
 		missing := cli.Missing("pim-ssh inbox", "%s is not waiting for your review", id)
 		return "", cmp.Or(c.RequireAdmin(missing, statement.Auditor), error(missing))

@@ -71,7 +71,9 @@ func dateAnew(c *cli.Connection, body statement.Request) (_ statement.Request, e
 	if body.Extends == "" {
 		body.Expires = body.Expires.Add(body.Created.Sub(asked))
 	}
-	if body.At >= asked { // a start that was already past must still be refused
+	// Move a start time that passed during the wait up to now. A start time that was in the past from the outset stays,
+	// so that it is refused.
+	if body.At >= asked {
 		body.At = max(body.At, body.Created)
 	}
 	return body, nil
@@ -90,11 +92,12 @@ func signInToDecide(ctx context.Context, c *cli.Connection, r client.Request, de
 	return signInFor(ctx, c, window, !yes, func() (*policy.SignIn, error) { return c.SignInToDecide(r, decision.Verdict) })
 }
 
-// worthSigningIn is the minimum time that a new SSO login must gain before it is suggested.
+// worthSigningIn is how much longer a new SSO session must last than the current one for a new login to be suggested.
 const worthSigningIn statement.Seconds = 5 * 60
 
-// signInFor runs an SSO login if restsOn, which returns the session that a statement depends on, fails for lack of one.
-// If the session would expire before the grant does, it warns and offers a new login.
+// signInFor runs an SSO login if a request or decision needs one. The restsOn callback returns the required SSO
+// session, or an error if there is none. If the session would expire before the grant does, signInFor warns and offers
+// a new login.
 func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayAsk bool,
 	restsOn func() (*policy.SignIn, error)) error {
 	var s *policy.SignIn
@@ -131,8 +134,8 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 	return signInFor(ctx, c, r, false, restsOn)
 }
 
-// groupsHint appends a suggestion to log in again if names includes SSO groups. A token lists only the groups that the
-// user was in when it was issued.
+// groupsHint appends a suggestion to log in again if any of the names is an SSO group. A token lists only the groups
+// that the user was in when it was issued.
 func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	groups := policy.DirectoryGroups(names)
 	if s := c.SignedIn(); len(groups) == 0 || (s != nil && s.Machine) {

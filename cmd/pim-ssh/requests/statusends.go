@@ -13,16 +13,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// unconfirmedJSON is the line that status prints for an otherwise unlisted grant whose end some host has not confirmed.
-// It has none of grantJSON's identifying fields, so that no script mistakes it for access.
+// unconfirmedJSON describes an ended grant whose end some host has not confirmed. pim-ssh status prints it if the grant
+// is not listed already. It has none of grantJSON's identifying fields, so that no script mistakes it for access.
 type unconfirmedJSON struct {
 	Grant      broker.GrantID  `json:"ended_grant"`
 	Revocation *revocationJSON `json:"revocation"`
 }
 
-// unconfirmedEnds returns the grants that ended early but that some host has not confirmed as ended. Besides taking the
-// broker's list, it checks the hosts' signed reports for the user's own latest grants. Any that the broker omitted come
-// first.
+// unconfirmedEnds returns the grants that ended early and still lack a confirmation from some host. It takes the
+// broker's list, and also checks the hosts' signed reports for the user's own latest grants. Grants that the broker
+// omitted come first.
 func unconfirmedEnds(ctx context.Context, c *cli.Connection, reports *reader.Reports, own []client.Request) ([]api.EarlyEnd, error) {
 	listed, err := requestview.ListUnconfirmed(ctx, c)
 	if errors.Is(err, reader.ErrEndsNotListed) { // not fatal: the user's own grants are still checked below
@@ -43,7 +43,8 @@ func unconfirmedEnds(ctx context.Context, c *cli.Connection, reports *reader.Rep
 	return append(omitted, listed...), err
 }
 
-// printUnconfirmedJSON prints a line for each unconfirmed end whose grant is not in printed.
+// printUnconfirmedJSON prints a line for each grant whose end is unconfirmed, unless the grant has already been
+// printed.
 func printUnconfirmedJSON(ctx context.Context, c *cli.Connection, reports *reader.Reports, ends []api.EarlyEnd,
 	printed []client.Request) error {
 	for _, end := range ends {

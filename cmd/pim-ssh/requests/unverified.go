@@ -61,7 +61,7 @@ func newUnverifiedJSON(u reader.UnverifiedGrant) unverifiedJSON {
 		Claimed: claimedGrantJSON{r.Person, r.Role, r.Hosts, r.Labels, r.Reason, u.View.Until, u.View.Phase}}
 }
 
-// UnverifiedPage is Page for an unverified grant.
+// UnverifiedPage returns the web page for a grant that cannot be verified.
 func UnverifiedPage(ctx context.Context, c *cli.Connection, u reader.UnverifiedGrant) requestview.Page {
 	card, confirmation := unverifiedDetails(ctx, c, u)
 	return requestview.NewPage(requestview.SummariseUnverified(u), card, confirmation)
@@ -74,7 +74,7 @@ func unverifiedDetails(ctx context.Context, c *cli.Connection, u reader.Unverifi
 	return card.With(hosts.ActivityFields(c, hosts.ReadActivity(ctx, c, reports))), confirmation
 }
 
-// HowToEndUnverified is HowToEnd for an unverified grant.
+// HowToEndUnverified returns how the user can end a grant that cannot be verified, or "" if they cannot end it.
 func HowToEndUnverified(c *cli.Connection, u reader.UnverifiedGrant) statement.How {
 	switch {
 	case !u.IsOpen():
@@ -86,7 +86,7 @@ func HowToEndUnverified(c *cli.Connection, u reader.UnverifiedGrant) statement.H
 	return ""
 }
 
-// EndUnverified is End for an unverified grant.
+// EndUnverified asks for the user's consent, and then ends a grant that cannot be verified.
 func EndUnverified(ctx context.Context, c *cli.Connection, u reader.UnverifiedGrant, how statement.How, reason string,
 	consent cli.Consent) error {
 	id := u.Stem.Grant()

@@ -57,8 +57,8 @@ func FallbackText(c *cli.Connection, r client.Request) []string {
 	return lines
 }
 
-// othersOf expands names to the users that the policy lists, leaving out the user but. It appends any directory groups
-// among the names.
+// othersOf expands user and group names to a list of users, leaving out one given user. SSO groups are appended by
+// name.
 func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
 	people := cli.Without(doc.Members(names), but)
 	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)

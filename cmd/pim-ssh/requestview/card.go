@@ -127,7 +127,7 @@ func startText(c *cli.Connection, r client.Request, role policy.Role) []string {
 	requested := c.Instant(r.At)
 	end := "if granted now, it ends by " + c.Instant(max(r.At, now).Add(min(r.Duration, role.Longest)))
 	switch isPending := r.State(now) == api.Pending; {
-	// Omit the end: an extension's card is already long, and its summary shows the duration.
+	// Omit the end time for an extension: the output is already long, and the summary shows the duration.
 	case isPending && r.At >= now && r.Extends != "":
 		return []string{requested + ", if still allowed then"}
 	case isPending && r.At >= now:

@@ -20,8 +20,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Package reader works out which hosts have confirmed the early end of a grant. This file puts that into words, for
-// every command and page.
+// This file formats, for all commands and web pages, which hosts have confirmed that a grant ended early. Package
+// reader works that out.
 
 // UnconfirmedText describes an early end that some hosts have not confirmed, such as "revoked, not yet confirmed by
 // db1; sessions there may run until 01:59".
@@ -34,7 +34,7 @@ func UnconfirmedText(c *cli.Connection, end api.EarlyEnd) string {
 		c.Instant(end.Until))
 }
 
-// unconfirmedNames is "db1, db2", or "db1, db2, db3, db4, db5 and 7 more".
+// unconfirmedNames lists the hosts that have not confirmed a grant's end, as in "db1, db2, db3, db4, db5 and 7 more".
 func unconfirmedNames(end api.EarlyEnd) string {
 	const shown = 5
 	var names []string
@@ -52,7 +52,8 @@ func unconfirmedNames(end api.EarlyEnd) string {
 	return text.Join(names, ", ")
 }
 
-// ConfirmedBy is "every host (db1, db2)" or "1 of 2 hosts (db1)", and "" if no host has confirmed.
+// ConfirmedBy says which hosts have confirmed a grant's end, as in "every host (db1, db2)" or "1 of 2 hosts (db1)". It
+// returns "" if none has.
 func ConfirmedBy(end reader.End) string {
 	var names []statement.HostName
 	for _, e := range end.EndedOn {
@@ -93,7 +94,7 @@ func DisputedText(end reader.End) string {
 		summary.Some(end.Disputed, ", "))
 }
 
-// Confirmation is what the page or card of one grant says about its early end. The zero value says nothing.
+// Confirmation tells the user whether hosts have confirmed that a grant ended early. The zero value shows nothing.
 type Confirmation struct {
 	End     *reader.End // nil if the grant has not ended early, or brokers could not tell
 	Warning string      // set if sessions may still be running, or if that could not be checked
@@ -107,7 +108,8 @@ func NewConfirmation(c *cli.Connection, end *reader.End) Confirmation {
 	return Confirmation{end, UnconfirmedText(c, end.EarlyEnd)}
 }
 
-// ConfirmationOf reads the hosts' reports about the grant of a request, if it is over.
+// ConfirmationOf checks whether hosts have confirmed the end of a request's grant. It returns the zero value unless the
+// grant is over.
 func ConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request, reports *reader.GrantReports) Confirmation {
 	if r.Grant == nil || IsOpen(r, c.Clock()) {
 		return Confirmation{}
@@ -186,7 +188,8 @@ func (n Confirmation) warnings() []string {
 	return append(cli.NonEmpty(n.Warning), cli.NonEmpty(DisputedText(*n.End))...)
 }
 
-// ListUnconfirmed returns the grants that concern the user and whose end the broker lists as unconfirmed, newest first.
+// ListUnconfirmed returns the ended grants that, according to the broker, some host has not confirmed. It lists only
+// grants that concern the user, newest first.
 func ListUnconfirmed(ctx context.Context, c *cli.Connection) ([]api.EarlyEnd, error) {
 	ends, err := reader.NewReports(c.Client).ListUnconfirmed(ctx)
 	if err != nil {
@@ -195,11 +198,12 @@ func ListUnconfirmed(ctx context.Context, c *cli.Connection) ([]api.EarlyEnd, er
 	return ends, nil
 }
 
-// MaxWarnings is how many unconfirmed ends a list describes. One host that is down can leave hundreds.
+// MaxWarnings limits the number of warnings about grants whose end is unconfirmed. One host that is down can cause
+// hundreds.
 const MaxWarnings = 20
 
-// UnconfirmedWarnings returns a warning for each of the first MaxWarnings ends. If ListUnconfirmed returned an error,
-// pass it as err, and it becomes the first warning.
+// UnconfirmedWarnings returns up to MaxWarnings warnings about grants whose end is unconfirmed. If ListUnconfirmed
+// returned an error, pass it as err, and it becomes the first warning.
 func UnconfirmedWarnings(c *cli.Connection, ends []api.EarlyEnd, err error) (warnings []string) {
 	if err != nil {
 		warnings = []string{err.Error()}

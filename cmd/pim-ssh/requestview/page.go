@@ -8,7 +8,7 @@ import (
 // Page is a request's card, arranged for a browser on a desktop or a phone.
 type Page struct {
 	Summary
-	Warnings      []string // sessions may still run, although the grant has ended
+	Warnings      []string // warnings that sessions may still be running although the grant has ended
 	Facts, Folded []term.Field
 	Earlier       earlier.History
 }

@@ -73,7 +73,7 @@ func grantVerb(g broker.Grant, now statement.Time) string {
 	case broker.PhaseLapsed:
 		return "had"
 	}
-	return "was granted" // it may never have started, or a host may not have ended it yet
+	return "was granted" // Avoid "had": the grant may never have started, or may still be active on some host.
 }
 
 // WhatText says in a few words what a role gives. It never goes by the role's name or description.

@@ -24,14 +24,14 @@ type Status string
 // The statuses.
 const (
 	Pending     Status = "pending"
-	Invalid     Status = "invalid" // no approval could make it a grant
+	Invalid     Status = "invalid" // the request cannot be granted, whoever approves it
 	Denied      Status = "denied"
 	Scheduled   Status = "scheduled"
 	Active      Status = "active"
-	Cancelled   Status = "cancelled" // by the requester
+	Cancelled   Status = "cancelled" // the requester withdrew the request or ended the grant
 	Revoked     Status = "revoked"
 	Expired     Status = "expired"
-	Unconfirmed Status = "unconfirmed" // it ended early, and a host has not confirmed that
+	Unconfirmed Status = "unconfirmed" // the grant ended early, but some host has not confirmed that
 	Unverified  Status = "unverified"
 )
 

@@ -27,7 +27,7 @@ type Summary struct {
 	Created        statement.Time
 	Status         Status
 	Risk           lint.Risk
-	Approvals      string            // "1 of 2 approvals" while it is pending
+	Approvals      string            // such as "1 of 2 approvals", while the request is pending
 	Answers        []client.Decision // only the valid decisions
 	TimeLeft       string            // "42m left" or "starts in 2h"; "" unless the grant is open
 	Unusual        []string
@@ -72,7 +72,7 @@ func summarise(r client.Request, now statement.Time) Summary {
 		if r.AwaitsBroker || r.View.MoreApprovals > 0 {
 			s.Unusual = append(s.Unusual, "the brokers want more approvals than the role needs"+cli.Unverified)
 		}
-		if strings.Contains(r.Reason, "[sudo ") { // pim-ssh confirm adds this to the reason
+		if strings.Contains(r.Reason, "[sudo ") { // pim-ssh confirm appends "[sudo COMMAND]" to the reason
 			s.Unusual = append(s.Unusual, "this grants the whole role, not only the command in the reason")
 		}
 		for _, d := range s.Answers {
@@ -92,7 +92,7 @@ func summarise(r client.Request, now statement.Time) Summary {
 	return s
 }
 
-// Span writes a time span by the minute, so that a list does not change each second.
+// Span formats a duration in whole minutes, so that a list does not change every second.
 func Span(d statement.Seconds) string {
 	if d < 60 {
 		return "<1m"

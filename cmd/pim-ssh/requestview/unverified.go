@@ -13,10 +13,10 @@ import (
 // message depends on them.
 type UnverifiedJSON struct {
 	Source  string          `json:"source,omitzero"`  // the requester's network address
-	Local   string          `json:"local,omitzero"`   // the time of the request, in the time zone of the role's hours
+	Local   string          `json:"local,omitzero"`   // the time of the request, in the time zone of the role's working hours
 	Code    bool            `json:"code"`             // the request included a correct TOTP code
-	Hook    string          `json:"hook,omitzero"`    // the hook's own id of its evaluation
-	More    int             `json:"more,omitzero"`    // approvals that the hook demands beside the role's own
+	Hook    string          `json:"hook,omitzero"`    // the ID that the role's external hook gave to its check of the request
+	More    int             `json:"more,omitzero"`    // how many extra approvals the role's external hook demands
 	First   bool            `json:"first"`            // the user has never had this role before
 	Unusual bool            `json:"unusual,omitzero"` // the user has made many requests, but hardly any at this hour
 	Budget  *api.BudgetView `json:"budget,omitzero"`

@@ -28,7 +28,7 @@ func noAgentPath(env *cli.Env) string {
 
 func usesAgent(env *cli.Env) bool { return !exists(noAgentPath(env)) }
 
-// chooseAgent saves whether certificates are added to the ssh-agent. If use is false, it also removes from the
+// chooseAgent saves whether certificates are added to the ssh-agent. When turning that off, it also removes from the
 // ssh-agent every grant certificate that has a copy on disk.
 func chooseAgent(c *cli.Connection, use bool) error {
 	if use {
@@ -64,7 +64,7 @@ func (a *attempt) withoutGrants(ctx context.Context) []string {
 
 	keyword := "PubkeyAcceptedAlgorithms"
 	if settings[strings.ToLower(keyword)] == nil {
-		keyword = "PubkeyAcceptedKeyTypes" // before OpenSSH 8.5
+		keyword = "PubkeyAcceptedKeyTypes" // the option's name before OpenSSH 8.5
 	}
 	accepted := slices.DeleteFunc(strings.Split(settings.first(strings.ToLower(keyword)), ","),
 		func(algorithm string) bool { return algorithm == a.Grants.CertificateType() || algorithm == "" })

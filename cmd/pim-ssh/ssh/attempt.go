@@ -80,19 +80,20 @@ func (a *attempt) update(ctx context.Context, timeout time.Duration) error {
 	return err
 }
 
-// updateBriefly is update for a login that may need no grant, and so must not wait for long.
+// updateBriefly fetches newer policy revisions with a short timeout. It is for logins that may need no grant, and so
+// must not wait long.
 func (a *attempt) updateBriefly(ctx context.Context) (answered bool) {
 	if a.wasSlow {
 		return false
 	}
 	err := a.update(ctx, newsTimeout)
 	if err != nil {
-		_ = a.logins.note(slowFile) // on error, the next login just waits again
+		_ = a.logins.note(slowFile) // Remember that the brokers are slow. If that fails, the next login just waits for them again.
 	}
 	return err == nil
 }
 
-// fetchHosts returns the hosts that now have one of some names or addresses.
+// fetchHosts asks the brokers for the hosts that have any of the given names or addresses.
 func (a *attempt) fetchHosts(ctx context.Context, timeout time.Duration,
 	names ...string) (map[statement.HostName]client.Host, error) {
 	if err := a.allowQuestions(ctx); err != nil {
@@ -108,8 +109,8 @@ func (a *attempt) fetchHosts(ctx context.Context, timeout time.Duration,
 // maxChoices limits how often updates from the brokers can make a login choose a new identity.
 const maxChoices = 16
 
-// confirmed calls choose and checks the identity with the brokers. If they report a change to its grant, the policy or
-// the host, it calls choose again.
+// confirmed picks a login identity with choose(), and checks it with the brokers. If they report a change to the grant,
+// the policy or the host, it picks again.
 func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)) (identity, error) {
 	for range maxChoices {
 		id, err := choose()
@@ -183,7 +184,7 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 		a.warn("%s has ended: the brokers were restored from a backup, which ends all earlier grants", id)
 	case news.Phase == broker.PhaseRevoked, news.Phase == broker.PhaseReturned:
 		a.warn("%s was %s; for details, run: pim-ssh show %[1]s", id, news.Phase)
-	case news.Phase == broker.PhaseLapsed: // keep the certificate, since the host's clock decides
+	case news.Phase == broker.PhaseLapsed: // Keep the certificate, because the host's clock decides when the grant expires.
 		a.warn("%s has expired according to the brokers' clock; check this machine's clock", id)
 		return false, nil
 	default:
@@ -192,8 +193,8 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 	return true, a.Grants.Remove(grant.Stem)
 }
 
-// takeHostNews is takeNews for a login that uses no grant. Without the user's key, brokers only answer questions about
-// a grant, so this works only if some saved grant covers the host.
+// takeHostNews asks the brokers for changes to the host and the policy, for a login that uses no grant. Without the
+// user's key, brokers only answer questions about a grant, so this works only if some saved grant covers the host.
 func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 	saved, _ := a.Grants.Saved() // on error, continue with the saved host
 	at := slices.IndexFunc(saved,
@@ -246,7 +247,7 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 // A login that already has a certificate waits at most newsTimeout for the brokers. If the wait exceeds slowNews, it
 // creates slowFile, and logins in the next minute skip the brokers.
 const (
-	newsTimeout = 1500 * time.Millisecond // a client waits 1 s for the first broker before it tries the second
+	newsTimeout = 1500 * time.Millisecond // long enough to try a second broker, which the client does after 1 s
 	slowNews    = 500 * time.Millisecond
 	slowFile    = "brokers-are-slow"
 )
@@ -260,7 +261,7 @@ func (a *attempt) askBrokers(ctx context.Context, grant broker.Grant) (news api.
 	begun := a.Now()
 	news, err := a.Login(soon, grant, a.host.Token.Name)
 	if a.Now().Sub(begun) > slowNews {
-		_ = a.logins.note(slowFile) // on error, the next login just waits again
+		_ = a.logins.note(slowFile) // Remember that the brokers are slow. If that fails, the next login just waits for them again.
 	}
 	return news, err == nil
 }

@@ -20,7 +20,8 @@ func destinations(ctx context.Context, c *cli.Connection, typed string) []string
 	}
 	logins := savedLogins(c)
 	if slices.ContainsFunc(logins, func(login string) bool { return strings.HasPrefix(login, typed) }) {
-		return append(logins, c.SavedHostNames(name)...) // the user may be typing an account, so skip the brokers
+		// The user may be typing an account name, so do not ask the brokers for host names.
+		return append(logins, c.SavedHostNames(name)...)
 	}
 	return append(logins, cli.Hosts(ctx, c, name)...)
 }

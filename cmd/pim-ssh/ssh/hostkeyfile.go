@@ -13,11 +13,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// ssh before OpenSSH 8.5 has no KnownHostsCommand, and Git's ssh on Windows runs none. For such an ssh each login
-// writes the keys of its host into a file. So does pim-ssh access ssh under a grant.
+// ssh before OpenSSH 8.5 lacks KnownHostsCommand, and Git's ssh on Windows does not run it. For those versions, each
+// login writes the host's keys to a known_hosts file instead. pim-ssh access ssh also uses such a file when it logs in
+// with a grant.
 
-// hasKnownHostsCommand reports whether the ssh in PATH knows that keyword. On Windows, where several share one
-// ssh_config, none counts as knowing it.
+// hasKnownHostsCommand reports whether the ssh in PATH supports KnownHostsCommand. It is always false on Windows, where
+// several ssh programs share one ssh_config.
 func hasKnownHostsCommand(ctx context.Context, env *cli.Env) bool {
 	if env.Windows {
 		return false
@@ -26,15 +27,16 @@ func hasKnownHostsCommand(ctx context.Context, env *cli.Env) bool {
 	return err == nil
 }
 
-// setupNeedsHostKeyFile reports whether setup found such an ssh.
+// setupNeedsHostKeyFile reports whether the generated ssh configuration lacks KnownHostsCommand, so that host keys must
+// be written to a file.
 func setupNeedsHostKeyFile(env *cli.Env) bool {
-	path, _ := includedPath(env) // none without a home
+	path, _ := includedPath(env) // "" if there is no home directory
 	text, err := os.ReadFile(path)
 	return err == nil && !bytes.Contains(text, []byte("\tKnownHostsCommand "))
 }
 
-// writeHostKeyFile returns the path of a file with a host's keys, as a word of ssh_config. The keys count for any name,
-// because ssh gets the file for this host alone.
+// writeHostKeyFile writes a known_hosts file with one host's keys, and returns its path, quoted for ssh_config. The
+// entries match any host name, because ssh uses the file only for this host.
 func (l logins) writeHostKeyFile(host client.Host) (string, error) {
 	name := string(host.Token.Name)
 	var text strings.Builder
@@ -45,29 +47,32 @@ func (l logins) writeHostKeyFile(host client.Host) (string, error) {
 	return quotePath(path), l.renew(path, text.String())
 }
 
-// knownHostsOption returns the option by which the ssh in PATH learns a host's keys. A file is faster than the command.
+// knownHostsOption returns the ssh option that supplies a host's keys: KnownHostsCommand, or a known_hosts file, which
+// is faster.
 func (l logins) knownHostsOption(ctx context.Context, host client.Host, wantsCommand bool) (string, error) {
 	if wantsCommand && hasKnownHostsCommand(ctx, l.env) {
 		self, err := os.Executable()
 		return knownHostsCommand(self) + profileFlag(l.env), err
 	}
 	var err error
-	if l.dir, err = l.env.RuntimeDir(); err != nil { // the home may be full or read-only
+	if l.dir, err = l.env.RuntimeDir(); err != nil { // Use the runtime directory, because the home directory may be full or read-only.
 		return "", err
 	}
 	file, err := l.writeHostKeyFile(host)
 	return "GlobalKnownHostsFile " + file, err
 }
 
-// quickKnownHostsCommand has a shell print the keys of a host that match has verified, which saves a login two starts
-// of this program. The program runs only if the server offers another key.
+// quickKnownHostsCommand returns a KnownHostsCommand in which a shell prints the host keys that pim-ssh match has
+// already verified. That avoids starting pim-ssh twice more for each login. pim-ssh runs only if the server offers a
+// different key.
 func quickKnownHostsCommand(program string, host client.Host) string {
 	expected := noKeyYet
 	answer := ""
 	for _, key := range host.Keys {
 		_, encoded, _ := strings.Cut(string(key), " ")
 		expected += "|" + encoded
-		answer += `echo "$3 ` + string(key) + `"; ` // $3 is the host in knownHostsCommand, and $5 the offered key
+		// In the shell script, $3 is the host name and $5 is the key that the server offered.
+		answer += `echo "$3 ` + string(key) + `"; `
 	}
 	shell := fmt.Sprintf(` /bin/sh -c 'case $5 in %s) %s;; *) exec "$@";; esac' sh `, expected, answer)
 	return strings.Replace(knownHostsCommand(program), " ", shell, 1)

@@ -25,13 +25,14 @@ type identity struct {
 	account statement.Account
 	grant   *broker.Grant // nil if the login uses no grant
 	key     string        // path of the grant's key, next to its certificate; "" to use the user's own keys
-	inAgent bool          // only the ssh-agent has that key
+	inAgent bool          // the grant's key is only in the ssh-agent, not in a file
 	spare   *identity     // an optional second grant, in case the host refuses the first
 }
 
 const identitiesOnly = "IdentitiesOnly yes"
 
-// options make ssh offer the certificates of the grant and its spare first, and no other key of the ssh-agent.
+// options returns ssh options that offer the certificates of the grant and the fallback grant first, and no other key
+// from the ssh-agent.
 func (id identity) options() []string {
 	if id.key == "" {
 		return nil
@@ -45,7 +46,7 @@ func (id identity) options() []string {
 
 func (id identity) files() []string {
 	certificate := quotePath(id.key + keys.CertificateSuffix)
-	if id.inAgent { // with CertificateFile ssh would look for the key in a file first
+	if id.inAgent { // Avoid CertificateFile, which would make ssh look for the private key in a file first.
 		return []string{"IdentityFile " + certificate}
 	}
 	return []string{"IdentityFile " + quotePath(id.key), "CertificateFile " + certificate}
@@ -140,7 +141,7 @@ func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account
 	if certificate, path := c.Grants.CertificateInFile(grant); certificate != nil {
 		return identity{account: account, grant: &grant, key: path}, nil
 	}
-	certificate, _ := c.Grants.Certificate(grant) // it may be in a forwarded ssh-agent
+	certificate, _ := c.Grants.Certificate(grant) // the certificate may be in a forwarded ssh-agent
 	path, err := c.Grants.KeyPath(grant.Stem)
 	if err != nil {
 		return identity{}, err
@@ -167,9 +168,9 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 		"now permits", short)
 }
 
-// chooseGrant finds the active grant that lets the user log in to the host. If there is no such grant it returns an
-// error, or just nil for the user's personal account. An SSO user who could request a role for their personal account
-// still gets the error.
+// chooseGrant finds the active grant that lets the user log in to the host. Having no such grant is an error, except
+// for the user's personal account, where the result is just nil. An SSO user who could request a role for their
+// personal account still gets the error.
 func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	account statement.Account) (*client.Request, statement.Account, error) {
 	own := c.OwnAccount()
@@ -246,8 +247,8 @@ func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[stateme
 	}
 }
 
-// onlyAccount picks the account when the user named none. It returns the personal account if the grants include it or
-// give no account at all. Otherwise they must give exactly one account.
+// onlyAccount picks the account when the user named none. It picks the user's personal account if the grants include
+// that account, or give no account at all. Otherwise the grants must give exactly one account.
 func onlyAccount(here []client.Request, own statement.Account, host statement.HostName) (statement.Account, error) {
 	var opened []statement.Account
 	for _, r := range here {
@@ -265,7 +266,8 @@ func onlyAccount(here []client.Request, own statement.Account, host statement.Ho
 		"your grants give access to several accounts on %s: %s", host, cli.List(opened))
 }
 
-// emergencyHint returns what to add to a hint if the user has an emergency role that opens the account.
+// emergencyHint returns extra text for a hint if the user can request an emergency role that gives access to the
+// account.
 func emergencyHint(c *cli.Connection, host client.Host, account statement.Account) string {
 	for _, name := range rolesOpening(c, host, account) {
 		if c.Policy().Roles[name].Emergency && IsEligibleOn(c, name, host) {
@@ -275,7 +277,8 @@ func emergencyHint(c *cli.Connection, host client.Host, account statement.Accoun
 	return ""
 }
 
-// roleFor returns a role that opens the account and that the user may request, or "". It is never an emergency role.
+// roleFor returns a role that gives access to the account and that the user may request, or "". It is never an
+// emergency role.
 func roleFor(c *cli.Connection, host client.Host, account statement.Account) statement.RoleName {
 	for _, name := range rolesOpening(c, host, account) {
 		if !c.Policy().Roles[name].Emergency && IsEligibleOn(c, name, host) {

@@ -27,8 +27,8 @@ func includedPath(env *cli.Env) (string, error) {
 	return filepath.Join(state, "ssh_config"), nil
 }
 
-// If the included file is lost or damaged, ssh would treat an enrolled host like any other. So ssh also includes a spare
-// file with the same settings, which applies only while the included file differs from its copy.
+// If the generated ssh_config is lost or damaged, ssh would treat an enrolled host like any other. So ssh also includes
+// a .spare file with the same settings. The spare applies only while the generated file differs from its .copy file.
 const (
 	spareSuffix = ".spare"
 	copySuffix  = ".copy"
@@ -61,7 +61,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	}
 
 	names := knownNames(env, filepath.Dir(path))
-	if len(names) == 0 { // the saved hosts may be lost, with no broker to fetch them from
+	if len(names) == 0 { // The saved hosts may have been lost while no broker is reachable, so keep the file's existing host list.
 		names = listedHosts(path)
 	}
 	criteria, err := matchCriteria(program, env.Windows, names)
@@ -76,7 +76,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	}
 	options := slices.Concat(strictHostKeys, []string{"Include " + loginConfigs})
 	if hasKnownHostsCommand(ctx, env) {
-		// A login's own file may override this with a faster command.
+		// The per-login configuration file may override this KnownHostsCommand with a faster one.
 		options = append(options, knownHostsCommand(program)+profileFlag(env))
 	}
 
@@ -90,7 +90,8 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh rejected the generated configuration: %v", err)
 	}
 
-	if env.Windows || strings.Contains(path, "'") { // the spare file's cmp command would not work here
+	// Write no spare file, because its cmp command does not work on Windows or with a quote in the path.
+	if env.Windows || strings.Contains(path, "'") {
 		return path, nil
 	}
 	unlessIntact := fmt.Sprintf(`!exec "exec cmp -s '%s' '%[1]s%s' 2>/dev/null" exec "`, path, copySuffix)
@@ -131,7 +132,7 @@ func matchCriteria(program string, windows bool, addresses []string) (string, er
 	command := "test -x '" + program + "' && exec '" + program + "'"
 	special := "'"
 	err := checkPaths(special, program)
-	if windows { // the shell is cmd.exe or sh
+	if windows { // on Windows, ssh runs the command with either cmd.exe or sh
 		command, err = windowsCommand(program)
 		special += cmdSpecial
 	}
@@ -154,7 +155,8 @@ func hostList(addresses []string, patterns ...string) string {
 		}
 		host = strings.TrimSuffix(host, ".")
 		patterns = append(patterns, host)
-		if !strings.Contains(host, ":") && strings.Trim(host, "0123456789.") != "" { // a name may end with a dot
+		// Also match a DNS name that is typed with a trailing dot.
+		if !strings.Contains(host, ":") && strings.Trim(host, "0123456789.") != "" {
 			patterns = append(patterns, host+".")
 		}
 	}
@@ -162,7 +164,7 @@ func hostList(addresses []string, patterns ...string) string {
 	slices.Sort(patterns)
 	patterns = shorten(slices.Compact(patterns))
 
-	excluded := []string{"!" + probeHost} // a list cannot be empty
+	excluded := []string{"!" + probeHost} // Start with a dummy entry, because ssh does not accept an empty pattern list.
 	if slices.ContainsFunc(patterns, func(pattern string) bool { return strings.Contains(pattern, "*") }) {
 		for _, c := range "'" + cmdSpecial { // exclude shell metacharacters, as matchCriteria does for accounts
 			excluded = append(excluded, "!*"+string(c)+"*")
@@ -171,11 +173,12 @@ func hostList(addresses []string, patterns ...string) string {
 	return strings.Join(append(excluded, patterns...), ",")
 }
 
-// maxPatterns keeps ssh fast: it reads the list at every connection, to any host.
+// maxPatterns limits the number of host patterns in the generated ssh_config. ssh reads them all for every connection,
+// to any host.
 const maxPatterns = 4000
 
-// shorten reduces sorted patterns to at most maxPatterns by replacing them with wildcard prefixes, kept as long as
-// possible. If an unrelated host matches a prefix, pim-ssh match runs and exits with 1.
+// shorten reduces sorted patterns to at most maxPatterns, by cutting them to the longest prefixes that fit and adding a
+// wildcard. If an unrelated host matches a prefix, pim-ssh match runs and exits with 1.
 func shorten(patterns []string) []string {
 	if len(patterns) <= maxPatterns {
 		return patterns

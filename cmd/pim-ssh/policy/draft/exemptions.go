@@ -29,7 +29,7 @@ func (d *Draft) addExemptions(host, account string, allowed []allowance) {
 	for _, a := range allowed {
 		written := a.command
 		if !strings.Contains(written, " ") {
-			written += " *" // a path alone allows any arguments
+			written += " *" // in sudoers, a command without arguments may be run with any arguments
 		}
 		command, errCommand := policy.ParseCommand(strings.TrimSuffix(written, ` ""`))
 		pattern, errPattern := policy.ParsePattern(written)
@@ -76,8 +76,8 @@ func (d *Draft) reviewExemptions(host string) {
 	}
 }
 
-// mapOtherKeys handles the keys that do not become a user's login. In accounts that roles grant, it exempts keys with a
-// forced command, and notes that the others will stop working.
+// mapOtherKeys handles the authorized keys that are not converted to a user's login. If a role gives access to the
+// account, keys with a forced command are exempted, and the draft notes that the other keys will stop working.
 func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 	for _, a := range host.Accounts {
 		for _, line := range a.Keys {

@@ -14,7 +14,8 @@ import (
 
 // Options override the draft's guesses about who owns an account.
 type Options struct {
-	People, Services []string // accounts to treat as users' own, and as shared or service accounts
+	// People lists the accounts to treat as personal. Services lists those to treat as shared or service accounts.
+	People, Services []string
 }
 
 // Draft is a fleet's existing access, converted to users, roles and exemptions.
@@ -26,7 +27,7 @@ type Draft struct {
 	exempt     map[string][]*exemption   // sudo exemptions, keyed by host
 	exemptKeys map[string][]exemptKey    // exempt SSH keys, keyed by host
 	shared     map[string]bool           // accounts that roles give access to
-	unmapped   map[string][]string       // maps each note to the hosts that it applies to
+	unmapped   map[string][]string       // maps each note about unconverted access to the hosts that it applies to
 
 	accounts     map[string]bool                   // the account names of all hosts
 	sharedByKeys map[string]bool                   // accounts whose keys suggest that they are shared
@@ -39,7 +40,7 @@ type holder struct {
 	name    statement.Person
 	account string
 	service bool
-	guessed bool                     // inferred from a key's comment in a shared account; has no account on any host
+	guessed bool                     // the user has no account on any host, and was inferred from a key's comment in a shared account
 	keys    map[statement.Key]string // maps each key to where it was first found
 }
 

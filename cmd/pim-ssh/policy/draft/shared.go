@@ -34,7 +34,8 @@ func usersOf(a hostprivileges.Account) []string {
 	return set(users)
 }
 
-// findSharedByKeys marks an account as shared if it contains keys of two other accounts that have no key in common.
+// findSharedByKeys marks an account as shared if it seems to accept the keys of two different users. Two accounts count
+// as different users if they have no key in common.
 func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 	opens := map[string][]string{} // maps each key to the accounts that accept it
 	keys := map[string][]string{}  // maps each account to its keys
@@ -65,8 +66,8 @@ func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 	}
 }
 
-// teamAccounts returns the shared accounts that a team probably uses: default image accounts with sudo, and accounts
-// that may run any command and have the keys of several users.
+// teamAccounts returns the shared accounts that a team probably uses. One kind is a machine image's default account,
+// such as ubuntu, if it has sudo. The other kind may run any command, and has the keys of several users.
 func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 	teams := map[string]bool{}
 	users := map[string][]string{}

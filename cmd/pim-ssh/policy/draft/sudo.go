@@ -17,7 +17,7 @@ import (
 type allowance struct {
 	rule     *hostprivileges.SudoRule
 	as       string
-	command  string // as in sudoers
+	command  string // the command as written in sudoers
 	password bool   // sudo asks for the account's own password
 	whyNot   string // why sudo may refuse the command; empty if it is certainly allowed
 }
@@ -179,7 +179,7 @@ func (d *Draft) mapSudo(host hostprivileges.Host) {
 	}
 }
 
-// usable returns the allowances of an account that the draft can keep, and notes the others.
+// usable returns the sudo commands of an account that the draft can keep, and adds notes about the others.
 func (d *Draft) usable(host string, account hostprivileges.Account) []allowance {
 	return slices.DeleteFunc(slices.Clone(d.allowed[host][account.Name]), func(a allowance) bool {
 		switch {

@@ -23,7 +23,7 @@ func list(words []string) string {
 // comment formats text from a host as a YAML comment, and makes sure that the text cannot break out of it.
 func comment(s string) string { return "# " + text.Printable(s) }
 
-// Policy returns policy.yaml. The brokers are lines that pim-brokerd init printed.
+// Policy returns the text of the drafted policy.yaml. Each element of brokers is a line of YAML from pim-brokerd init.
 func (d *Draft) Policy(stewards, brokers []string) string {
 	var b strings.Builder
 	b.WriteString("# Generated from the access that hosts allow today. Before you sign, ask each user to confirm " +
@@ -111,7 +111,8 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 	return groups, roles
 }
 
-// yaml writes a role in the order in which a steward reads it: where, what, who, and the rest.
+// yaml formats a role in the order in which a steward reads it: hosts, privileges, eligible users, and then other
+// settings.
 func (r role) yaml(approvers string) string {
 	who := policyfile.RoleLines(policy.Role{Eligible: typed[policy.Name](r.people)})
 	if r.active {

@@ -167,8 +167,8 @@ func OutcomeText(e alert.Eligibility) string {
 	}
 }
 
-// answerCommand returns a command that signs answer for the named users. With alert.Open, the command instead accepts
-// the recommendation for every user who is not yet reviewed.
+// answerCommand returns a command that signs the given review outcome for the named users. With alert.Open, the command
+// instead accepts the recommendation for every user who is not yet reviewed.
 func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example string) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{Use: use, Short: short, Example: "  pim-ssh access eligibility " + example,

@@ -25,8 +25,8 @@ const (
 var reportLabels = map[statement.ReportWhat]string{statement.CommandRan: "sudo ran", statement.SessionRefused: "refused",
 	statement.ResidueFound: "changes left behind"}
 
-// Fields returns card fields that show the results of Reports.ReadEarlier in full. It returns nil if the brokers do not
-// let this user see them.
+// Fields formats the requester's earlier grants in full, given the results of Reports.ReadEarlier. It returns nil if
+// the brokers do not let this user see the grants.
 func Fields(e reader.Earlier, err error) []term.Field {
 	if err != nil {
 		return failure(err)
@@ -38,7 +38,7 @@ func Fields(e reader.Earlier, err error) []term.Field {
 	return fields
 }
 
-// Short sums up the grants for a prompt; nothing if there is none.
+// Short summarises the requester's earlier grants for a confirmation prompt. It returns nil if there are none.
 func Short(e reader.Earlier, err error) []term.Field {
 	if err != nil || len(e.Grants) == 0 {
 		return failure(err)

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// History is Fields for a web page. The zero value shows nothing.
+// History holds a requester's earlier grants, formatted for a web page. The zero value shows nothing.
 type History struct {
 	Heading       string
 	Failure       []term.Field
@@ -21,7 +21,7 @@ type Grant struct {
 	Where, Reason string
 	IsUnverified  bool
 	Done          string // activity under the grant, as reported by the brokers
-	IsUnusual     bool   // it was revoked, or a host refused something or found changes left behind
+	IsUnusual     bool   // the grant was revoked, or a host refused something or found changes left behind
 	Reports       []term.Field
 }
 
