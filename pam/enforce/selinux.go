@@ -12,7 +12,8 @@ import (
 
 const (
 	selinuxFS = "/sys/fs/selinux"
-	// selinuxScript is packaging/selinux/module.sh. The types are those of pim-ssh.cil beside it.
+	// selinuxScript is where packaging/selinux/module.sh is installed. The two SELinux types are defined in
+	// packaging/selinux/pim-ssh.cil.
 	selinuxScript = "/usr/share/pim-ssh/selinux/module.sh"
 	socketType    = "pim_ssh_socket_t"
 	enterType     = "pim_ssh_enter_exec_t"
@@ -50,7 +51,7 @@ func (h Host) VerifySELinux() []finding.Finding {
 		{h.Platform.PrincipalsProgram(), "bin_t", finding.Logins},
 		{h.Platform.EnterProgram(), enterType, ""},
 	} {
-		if have, err := typeOfFile(file.path); err == nil && have != file.want { // a missing file has another finding
+		if have, err := typeOfFile(file.path); err == nil && have != file.want { // a missing file is reported by another check
 			f := finding.New(finding.SELinuxLabel, file.path,
 				file.path+" has the SELinux type "+have+", and sshd can use it only as "+file.want, selinuxScript+" label")
 			f.Fails = finding.Parts(file.fails)

@@ -23,8 +23,8 @@ func (h Host) sharedStacks() []string {
 	return files
 }
 
-// addModuleLines makes the shared stacks call our module. If inside is set, it also keeps pam_systemd from moving
-// sessions.
+// addModuleLines makes the shared PAM stacks call our module. If the inside argument is true, it also adds InsideLine,
+// which keeps pam_systemd from moving sessions.
 //
 // The system's PAM tool is tried first, but it skips files that were edited by hand, and puts our lines after an
 // administrator's. In those cases we place all of our lines directly. The tool then finds no line of our profile,

@@ -61,8 +61,8 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 	return h, sudo, nil
 }
 
-// writeSudoers lets visudo check the new text before sudo reads it, and the whole configuration afterwards. The first
-// check leaves the rules of grants out: they may have been written for another sudo.
+// writeSudoers writes the sudoers drop-in. visudo checks the new text before it is installed, and the whole
+// configuration afterwards. The first check omits the grants' rules, which may have been written for a different sudo.
 func (h Host) writeSudoers(ctx context.Context, first bool) error {
 	h, sudo, err := h.WithSudo(ctx) // doctor reports the refused exemptions
 	if err != nil {

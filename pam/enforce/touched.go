@@ -11,8 +11,8 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// touched has a pattern for everything that this process has written, itself or through a tool. The holder of a grant
-// may change /etc while enforce runs, so the time of a change does not say who made it.
+// touched holds a path pattern for every file that this process has written, directly or through a tool. Modification
+// times cannot tell us this, because a user with a grant may change /etc while enforce runs.
 var touched struct {
 	sync.Mutex
 	patterns []string

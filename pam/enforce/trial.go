@@ -105,7 +105,7 @@ func (h Host) mountCopies() error {
 		return errors.New("a dry run requires its own mount namespace: run pim-hostd doctor, which creates one")
 	}
 
-	if err := os.MkdirAll(h.Platform.SSH.PrivsepDir, 0o755); err != nil { // sshd -t needs it
+	if err := os.MkdirAll(h.Platform.SSH.PrivsepDir, 0o755); err != nil { // sshd -t needs this directory
 		return err
 	}
 	if err := makeMountsReadOnly(); err != nil {

@@ -83,7 +83,7 @@ func (h Host) verifyManager(unit, account string) []finding.Finding {
 	case !units.IsMasked(unit):
 		return []finding.Finding{finding.New(finding.UserManager, unit,
 			unit+" is not masked, so processes that it starts for "+account+" would outlive a grant", RunEnforce)}
-	case units.ManagerRuns(unit) && !h.trial: // a trial stops nothing
+	case units.ManagerRuns(unit) && !h.trial: // a dry run does not stop user managers
 		return []finding.Finding{finding.New(finding.UserManager, unit,
 			unit+" is masked but still running, so processes that it starts for "+account+" would outlive a grant",
 			RunEnforce)}

@@ -47,7 +47,8 @@ func (h Host) userServices() []finding.Finding {
 			effect = "its services keep running"
 		}
 		what := describeManager(account, unit) + "; " + effect
-		if h.acceptsManager(account) { // omit the services, which come and go, because each change of this text is reported
+		// Do not list the services: they come and go, and each change to the finding's text is reported.
+		if h.acceptsManager(account) {
 			what = account + " keeps its user manager; services that a session starts in it outlive the window"
 		}
 

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// RunEnforce is the next step for findings that enforce repairs.
+// RunEnforce is the command suggested for findings that pim-hostd enforce repairs.
 const RunEnforce = "pim-hostd enforce"
 
 // Files returns the contents, keyed by path, of the files that Apply generates entirely from the policy.
@@ -76,7 +76,7 @@ func (h Host) Verify() []finding.Finding {
 		h.verifyJumps(), verifyNoPasswordLines(), verifyRunuserLine(), h.verifyUserReadenv(), h.verifySchedulers())
 }
 
-// verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.
+// verifyOwnStacks checks that InsideLine comes before each pam_systemd line in the services' own PAM files.
 func (h Host) verifyOwnStacks() []finding.Finding {
 	var found []finding.Finding
 	for _, path := range h.ownStacks() {

@@ -9,7 +9,8 @@ import (
 	"github.com/godbus/dbus/v5"
 )
 
-// DHCPScope is the prefix of the units that HandOverDHCPClient creates. It is followed by the client's origin.
+// DHCPScope is the name prefix of the units that HandOverDHCPClient creates. The grant's stem, or "breakglass", follows
+// the prefix.
 const DHCPScope = "pim-dhcp-"
 
 // HandOverDHCPClient moves the sorted pids into a scope of their own, which does not end with any grant. origin is the
@@ -24,7 +25,8 @@ func HandOverDHCPClient(ctx context.Context, pids []int, origin string) error {
 		return start(ctx, c, fmt.Sprint(DHCPScope, origin, "-", pids[0], ".scope"), []sd.Property{
 			property("Description", "DHCP client that was started under a pim-ssh grant"),
 			property("PIDs", members),
-			property("DefaultDependencies", false), // at shutdown, ifdown stops it after the services that need it
+			// At shutdown, ifdown stops the DHCP client, after the services that need the network.
+			property("DefaultDependencies", false),
 			property("CollectMode", "inactive-or-failed"),
 		}, nil)
 	})

@@ -25,7 +25,9 @@ const (
 
 // Termination tracks the progress of ending a set of sessions, and the processes that were found in them.
 type Termination struct {
-	KillAt                        time.Duration // boottime of the kill; 0 if not begun, or if the timers will kill
+	// KillAt is the CLOCK_BOOTTIME time of the kill. It is 0 before the termination begins, or if systemd's timers will
+	// do the kill.
+	KillAt                        time.Duration
 	Daemons                       []system.Stat // the background processes when the termination began
 	announced, hungUp, terminated bool
 	sessions                      map[string]bool // the sessions in which processes were found
@@ -43,7 +45,7 @@ func (t *Termination) Count(sessions map[string]system.Cgroup) (alive []system.C
 	}
 
 	for name, cgroup := range sessions {
-		pids, _ := cgroup.PIDs() // the kill lists them again, and reports what cannot be read
+		pids, _ := cgroup.PIDs() // the final kill lists the processes again, and reports any error
 		if len(pids) == 0 {
 			continue
 		}
@@ -81,7 +83,7 @@ func (t *Termination) Step(sessions map[string]system.Cgroup, left time.Duration
 	return min(left, RecheckPause)
 }
 
-// signal sends s to the processes for which fits is true, followed by SIGCONT in case they are stopped.
+// signal sends s to the processes that match the fits predicate, followed by SIGCONT in case they are stopped.
 func signal(cgroups []system.Cgroup, s unix.Signal, fits func(system.Stat) bool) {
 	for _, cgroup := range cgroups {
 		var chosen []int

@@ -40,14 +40,14 @@ const (
 var (
 	firstTimer = timer{suffix: "-end"}
 	lastTimer  = timer{suffix: "-last", delay: secondDelay, stopsUnit: true}
-	// timers are the two that each unit has, in the order in which they are started.
+	// timers lists the two expiry timers of each grant's unit, in the order in which they are started.
 	timers = []timer{lastTimer, firstTimer}
 )
 
 type timer struct {
 	suffix    string
-	delay     statement.Seconds // how much after the window's end it fires
-	stopsUnit bool              // its service conflicts with the grant's unit
+	delay     statement.Seconds // how long after the grant's expiry the timer fires
+	stopsUnit bool              // the timer's service has Conflicts= on the grant's unit, and so stops the unit
 }
 
 func (t timer) unit(stem broker.Stem) string    { return stem.Principal() + t.suffix + ".timer" }
@@ -107,7 +107,7 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 		}{{"OnStartupSec", micro((w.end - startup).Truncate(time.Millisecond))}}), // a daemon-reload keeps only milliseconds
 		property("AccuracyUSec", micro(100*time.Millisecond)),
 		property("RemainAfterElapse", false),
-		property("DefaultDependencies", false), // it neither waits for time-sync.target nor stops when a shutdown begins
+		property("DefaultDependencies", false), // The timer must not wait for time-sync.target, or stop when a shutdown begins.
 		property("IgnoreOnIsolate", true),
 		property("CollectMode", "inactive-or-failed"),
 	}, []sd.PropertyCollection{{Name: service, Properties: s.serviceProperties(t, w.Window)}})
@@ -129,7 +129,8 @@ type command struct {
 // systemd runs the service again. Every command is safe to repeat.
 func (s Systemd) commands(w Window) []command {
 	remove := append([]string{s.Rm, "-f", "--"}, w.RemoveFiles...)
-	// kill reaches all processes by default. The option that says so has another name before systemd 252.
+	// systemctl kill signals all of the unit's processes by default. We omit the explicit option, because it was
+	// renamed in systemd 252.
 	kill := []string{s.Systemctl, "kill", "--signal=SIGKILL", w.Stem.Unit()}
 	stop := []string{s.Systemctl, "stop", w.Stem.Unit()}
 
@@ -158,7 +159,7 @@ func (s Systemd) serviceProperties(t timer, w Window) []sd.Property {
 		property("TimeoutStartUSec", micro(20*time.Second)),
 		property("Restart", "on-failure"),
 		property("RestartUSec", micro(retryPause)),
-		property("StartLimitIntervalUSec", uint64(0)), // never give up
+		property("StartLimitIntervalUSec", uint64(0)), // no start rate limit, so systemd retries for ever
 		property("OOMScoreAdjust", int32(-900)),
 		property("CollectMode", "inactive-or-failed"),
 	}
@@ -213,7 +214,7 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	return nil
 }
 
-// readCommands takes the commands out of D-Bus's a(sasbttttuii).
+// readCommands decodes a service's ExecStart property, whose D-Bus type is a(sasbttttuii).
 func readCommands(value any) []command {
 	entries, _ := value.([][]any)
 	var commands []command

@@ -23,11 +23,12 @@ import (
 type Window struct {
 	Stem         broker.Stem
 	Until        statement.Time // the expiry time, for the timers' wall-clock trigger
-	Remaining    time.Duration  // the time until expiry, for their monotonic trigger; > 0
+	Remaining    time.Duration  // the time until expiry, for the timers' monotonic trigger; must be positive
 	MaxLife      time.Duration  // the longest that the grant could last with extensions
 	RemoveFiles  []string       // absolute paths of the files to remove when the timers fire
 	RemoveGroups []string       // the command that removes the grant's group memberships, or nil
-	// KillMembers is the command that kills any process that still has those groups once the unit is dead, or nil.
+	// KillMembers is the command that kills processes that still have the grant's Unix groups after the unit has ended.
+	// It may be nil.
 	KillMembers []string
 }
 
@@ -38,12 +39,12 @@ type Window struct {
 type Systemd struct {
 	Hierarchies []system.Hierarchy
 	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
-	Watch       *filewatch.Watch     // for MayHaveChanged; it may be nil
+	Watch       *filewatch.Watch     // detects stopped units for MayHaveChanged; may be nil
 
 	Sleep, Systemctl, Rm string // the absolute paths of these programs
 }
 
-// timeout limits each call, with all of its steps.
+// timeout limits the total duration of one operation on systemd.
 const timeout = 5 * time.Second
 
 // ErrNoAnswer means that PID 1 did not accept a connection, or did not finish a call in time.
@@ -61,7 +62,7 @@ func withSystemd(ctx context.Context, do func(context.Context, *sd.Conn) error) 
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
 
-	// At the time limit the library closes the connection, and its error says only that.
+	// On a timeout the D-Bus library only reports a closed connection, so return a clearer error.
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.Is(err, errUnfinished) {
 		return fmt.Errorf("%w: no answer within %v, so it is stopped, hung or overloaded", ErrNoAnswer, timeout)
 	}
@@ -110,13 +111,14 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 		}
 	}
 	if state == "failed" {
-		_ = c.ResetFailedUnitContext(ctx, w.Stem.Unit()) // only to free the name; the start reports what is wrong
+		_ = c.ResetFailedUnitContext(ctx, w.Stem.Unit()) // Free the unit's name. If that fails, starting the unit reports the problem.
 	}
 
 	return start(ctx, c, w.Stem.Unit(), append(s.backstopProperties(w.Stem),
 		property("Description", "pim-ssh grant "+string(w.Stem.Grant())),
 		property("Type", "exec"),
-		// This means Delegate=yes with no controllers, which would turn on accounting for all other services too.
+		// An empty list means Delegate=yes without controllers. Delegating controllers would turn on accounting for all
+		// other services too.
 		property("DelegateControllers", []string{}),
 		property("KillMode", "control-group"),
 		// systemd repeats the signal until it finds no new process, so processes that ignore SIGTERM and keep forking

@@ -197,9 +197,9 @@ func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name pol
 // MembersDir, in the run directory, has a file ACCOUNT/GROUP/GRANT for each membership.
 const MembersDir = "members"
 
-// grantsDir is the directory with a file for each grant that puts an account into a group. The PAM module asks the
-// agent about a session of an account if the parent directory exists. So it is made before the userdb file and removed
-// after it.
+// grantsDir returns the directory that has a file for each grant that adds the account to the group. While its parent
+// directory exists, the PAM module asks the agent about the account's sessions. So the directory must be created before
+// the userdb file, and removed after that file.
 func (r *Memberships) grantsDir(account statement.Account, group policy.UnixGroup) string {
 	return filepath.Join(r.RunDir, MembersDir, string(account), string(group))
 }

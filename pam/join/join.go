@@ -41,15 +41,18 @@ type Machine struct {
 
 // Invitation is a verified join code, with the policy and token that it authenticates.
 type Invitation struct {
-	Line  invite.Line
-	Chain policy.Chain       // ends with the code's revision, or a later one if the code was used here before
+	Line invite.Line
+	// Chain is the policy up to the join code's revision. It may go further if this machine has used the code before.
+	Chain policy.Chain
 	Pool  statement.PoolName // set if the join code is for a pool
 
 	IsRepeated bool // this machine has already enrolled with this join code
-	ChangesKey bool // this machine is a host of the pool, and enrolled with another provisioning key
+	ChangesKey bool // this machine is already in the pool, but enrolled with a different provisioning key
 
-	letter invite.HostLetter // set for a single host's join code that this machine has not used yet
-	next   *Machine          // for Replace: this machine with a temporary state directory
+	// Letter holds the enrolment token from the broker. It is set only for a single-host join code that this machine
+	// has not used yet.
+	letter invite.HostLetter
+	next   *Machine // a copy of the Machine with a temporary state directory, used by Replace
 }
 
 const newLineHint = "get a new join code from pim-ssh host add"

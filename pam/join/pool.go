@@ -15,8 +15,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// fetchPool verifies a pool's join code. held is zero unless the machine is enrolled. A host that is already in the
-// pool may use the code too, which is how it gets a new provisioning key.
+// fetchPool verifies a pool's join code. The held argument is this machine's existing enrolment, or zero. A host that
+// is already in the pool may use the code too, to get a new provisioning key.
 func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.Enrolment) (Invitation, error) {
 	chain, err := m.awaitHistory(ctx, line)
 	if err != nil {

@@ -20,9 +20,9 @@ import (
 type Replacement struct {
 	RunDir      string // the agent's run directory
 	IsEnforcing bool
-	Confirm     func(next *storage.AgentDir) error // called before an enforcing host changes
+	Confirm     func(next *storage.AgentDir) error // called before the enrolment of an enforcing host is replaced
 
-	// These are used with a pool's join code, as in pool.Machine.
+	// The fields below apply only to a pool's join code. See pool.Machine.
 	Address   string
 	Hostname  string
 	Addresses func() []netip.Addr
@@ -97,8 +97,8 @@ func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 	return m.AgentDir.CopyEnrolmentFrom(next.AgentDir, m.ID)
 }
 
-// hasKeyOfOtherHost reports whether two hosts of one deployment would share an SSH host key. If the original is in a
-// pool, users' computers would then ignore it.
+// hasKeyOfOtherHost reports whether two hosts of one deployment would share an SSH host key. If the original host is in
+// a pool, users' computers would then ignore that host.
 func (m *Machine) hasKeyOfOtherHost(ctx context.Context, old storage.Enrolment, in Invitation) bool {
 	token, _, _ := statement.OpenAs[statement.HostToken](in.letter.Token) // a pool's join code has no token
 	if old.TokenBody.Deployment != in.Chain.Deployment() || old.Host.Name == token.Name {

@@ -41,7 +41,7 @@ static bool is_listed(const char *state, const char *name)
 	return lstat(state, &st) != 0 || !S_ISDIR(st.st_mode);
 }
 
-/* Whether members has a file for the name. Any error other than ENOENT counts as yes. */
+/* Whether the members directory has a file for the account. Any error other than ENOENT counts as yes. */
 static bool has_group_file(const char *members, const char *name)
 {
 	char path[4096];

@@ -20,7 +20,8 @@
 
 #define RUN_LIST "/run/pim-ssh/blocked-keys"
 #define DISK_LIST "/var/lib/pim-ssh/blocked-keys"
-#define RUN_LIST_IS_CURRENT "/run/pim-ssh/blocked-keys-current" /* then the disk, which may hang, is not read */
+/* If this marker exists, DISK_LIST is not read, because the disk may hang. */
+#define RUN_LIST_IS_CURRENT "/run/pim-ssh/blocked-keys-current"
 
 /* The types of keys that a policy can list, and how many strings a public key has after its type. */
 static const struct key_type {
@@ -32,7 +33,7 @@ static const struct key_type {
 	{ "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp256-cert-v01@openssh.com", 2 },
 	{ "sk-ssh-ed25519@openssh.com", "sk-ssh-ed25519-cert-v01@openssh.com", 2 },
 	{ "sk-ecdsa-sha2-nistp256@openssh.com", "sk-ecdsa-sha2-nistp256-cert-v01@openssh.com", 3 },
-	/* No policy lists these, but a blocked key can sign a certificate for them. */
+	/* A policy cannot list the key types below, but a blocked key can sign a certificate for such a key. */
 	{ "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp384-cert-v01@openssh.com", 2 },
 	{ "ecdsa-sha2-nistp521", "ecdsa-sha2-nistp521-cert-v01@openssh.com", 2 },
 	{ "ssh-dss", "ssh-dss-cert-v01@openssh.com", 4 },
@@ -46,7 +47,7 @@ struct bytes {
 	size_t size;
 };
 
-/* A public key, which points into a decoded buffer. Without a type it equals no key. */
+/* A public key, whose fields point into a decoded buffer. A key with a NULL type matches no other key. */
 struct key {
 	const struct key_type *type;
 	struct bytes fields[4];

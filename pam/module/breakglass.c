@@ -20,7 +20,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
-#ifndef PIM_ENTER /* tests set another one */
+#ifndef PIM_ENTER /* tests override the path */
 #define PIM_ENTER "/usr/lib/pim-ssh/enter"
 #endif
 
@@ -124,7 +124,7 @@ static bool is_local(const char *tty)
 	       strcmp(tty, "ptmx") != 0;
 }
 
-/* Root is refused only if the file exists: a broken disk must not close the last way in. */
+/* Refuses root only if .console-refused is known to exist, so that a broken disk cannot lock the console. */
 bool pim_is_console_login(const pam_handle_t *pamh, const char *state)
 {
 	char refused[4096];

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Reads /proc/self/cgroup; returns 0 if it does not fit. */
+/* Reads /proc/self/cgroup into text and returns its length, or 0 if the buffer is too small. */
 static size_t read_own(char *text, size_t size)
 {
 	size_t have = 0;

@@ -144,7 +144,7 @@ static size_t printable(const unsigned char *s)
 
 	c = s[0] & (0x7fu >> n);
 	for (size_t i = 1; i < n; i++) {
-		if ((s[i] & 0xc0) != 0x80) /* the NUL at the end stops it here */
+		if ((s[i] & 0xc0) != 0x80) /* this check also stops at the terminating NUL */
 			return 0;
 		c = c << 6 | (s[i] & 0x3f);
 	}

@@ -25,7 +25,7 @@ enum {
  * The longest wait for a slow agent, to connect, ask and read the answer. sshd asks up to three times
  * within its LoginGraceTime, which is 120 s by default and 60 s on hardened hosts.
  */
-#ifndef PIM_WAIT_MS /* tests set a shorter one */
+#ifndef PIM_WAIT_MS /* tests set a shorter timeout */
 #define PIM_WAIT_MS 15000
 #endif
 
@@ -41,7 +41,7 @@ struct pim_wait {
 
 /* A question. Fields are NUL-terminated; a NULL field is empty. */
 struct pim_question {
-	char kind; /* 'A', 'O', 'B', 'C' or 'P' */
+	char kind; /* 'A' account, 'O' open, 'B' begun, 'C' close or 'P' principals */
 	const char *fields[6];
 };
 
@@ -51,10 +51,10 @@ struct pim_answer {
 	uint32_t seconds;
 	char principal[PIM_MAX_ANSWER];
 	char session[PIM_MAX_ANSWER]; /* the cgroup that the agent moved the calling process into */
-	char run_as[PIM_MAX_ANSWER];  /* accounts that commands may run as there */
+	char run_as[PIM_MAX_ANSWER];  /* the accounts that commands in this session may run as */
 	char text[PIM_MAX_ANSWER];
 	bool record;   /* pim-record is to run in the session */
-	bool required; /* with record: nothing may run without it */
+	bool required; /* recording is mandatory: nothing may run without pim-record */
 };
 
 /* Writes a question with its length prefix; returns its size, or 0 if it does not fit. */

@@ -18,7 +18,7 @@ static inline const char *item(const pam_handle_t *pamh, int which)
 	return pam_get_item(pamh, which, &value) == PAM_SUCCESS && value ? value : "";
 }
 
-/* Whether this host is in observe mode: the "enforcing" directory, state, does not exist. (accounts.c) */
+/* Whether this host is in observe mode, which means that the state directory does not exist. (accounts.c) */
 bool pim_observing(const char *state);
 
 /*
@@ -47,7 +47,7 @@ bool pim_keeps_sudoers(const char *state, const char *name);
  */
 bool pim_inside(const char *session);
 
-/* Whether that session has more than one process. (cgroup.c) */
+/* Whether the session's cgroup has more than one process. (cgroup.c) */
 bool pim_has_other_processes(const char *session);
 
 /* Copies the stem of the grant in whose unit this process is, as a string; false if there is none. (cgroup.c) */
@@ -76,7 +76,7 @@ FILE *pim_open_list(const char *path);
 /* What can log in to an account that no role names, apart from a grant for the user's own account. */
 enum pim_opened_by {
 	PIM_BY_ANYTHING,     /* whatever sshd and PAM accept */
-	PIM_BY_LISTED_KEYS,  /* the keys in a file, which may have none */
+	PIM_BY_LISTED_KEYS,  /* only the keys in the account's key file, which may be empty */
 	PIM_MADE_FOR_GRANTS, /* only a grant; nothing else may even run as the account */
 };
 
@@ -87,7 +87,7 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 /* Whether dir has an entry for the account name; path is then set to it. (ownaccounts.c) */
 bool pim_has_file(const char *dir, const char *name, char path[PIM_PATH_SIZE]);
 
-/* Whether this sshd login used a key from the file keys. It works only in open_session. (ownaccounts.c) */
+/* Whether this sshd login used a key from the given file. It works only in open_session. (ownaccounts.c) */
 bool pim_used_listed_key(pam_handle_t *pamh, const char *keys);
 
 /* Whether this login used a certificate that may name a grant. It works only in open_session. (ownaccounts.c) */

@@ -42,7 +42,7 @@ struct settings {
 	const char *members;
 	bool inside;
 	bool breakglass;
-	bool invalid; /* an unknown argument */
+	bool invalid; /* the module was given an unknown argument */
 };
 
 /* What a PAM service gives, and to whom. An unknown service is a login. */
@@ -89,7 +89,7 @@ static enum service_kind kind_of(const char *service)
 		{ "runuser", SERVICE_BACKGROUND },
 		{ "runuser-l", SERVICE_BACKGROUND },
 		{ "cron", SERVICE_BACKGROUND },
-		{ "crond", SERVICE_BACKGROUND }, /* cronie */
+		{ "crond", SERVICE_BACKGROUND }, /* cronie's name for the cron service */
 		{ "atd", SERVICE_BACKGROUND },
 		{ "systemd-user", SERVICE_BACKGROUND },
 	};
@@ -153,7 +153,7 @@ static void show_text(pam_handle_t *pamh, struct pim_answer *a, int flags)
 	pim_make_printable(a->text);
 	if (a->text[0] == 0 || (a->allow && ((unsigned)flags & PAM_SILENT)))
 		return;
-	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_POLKIT) /* pkexec aborts at any conversation */
+	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_POLKIT) /* pkexec aborts on any PAM conversation */
 		(void)dprintf(STDERR_FILENO, "%s\n", a->text);
 	else
 		(void)pam_prompt(pamh, a->allow ? PAM_TEXT_INFO : PAM_ERROR_MSG, NULL, "%s", a->text);
@@ -269,7 +269,7 @@ static bool hide_home(pam_handle_t *pamh)
 		return false;
 	hidden = pam_putenv(pamh, real) == PAM_SUCCESS && pam_putenv(pamh, "HOME=/proc/pim-ssh-no-home") == PAM_SUCCESS;
 	free(real);
-	/* fish would print eight lines of warnings about that home. These variables tell it that it already has. */
+	/* fish would print eight lines of warnings about the missing home. These variables suppress them. */
 	(void)pam_putenv(pamh, "_FISH_WARNED_config=1");
 	(void)pam_putenv(pamh, "_FISH_WARNED_data=1");
 	(void)pam_putenv(pamh, "_FISH_WARNED_cache=1");
@@ -350,7 +350,7 @@ static bool is_login_by_grant(pam_handle_t *pamh)
 	return (kind == SERVICE_SSHD || kind == SERVICE_LOGIN) && pim_used_grant_certificate(pamh);
 }
 
-/* Whether the agent must allow this ('A', 'O') or be told of its end ('C'). */
+/* Whether to contact the agent in this PAM phase: account ('A'), open_session ('O') or close_session ('C'). */
 static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 {
 	bool root = called_by_root(pamh);

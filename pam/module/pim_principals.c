@@ -16,7 +16,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#ifndef PIM_SOCKET /* tests set another one */
+#ifndef PIM_SOCKET /* tests override the path */
 #define PIM_SOCKET "/run/pim-ssh/principals.sock"
 #endif
 

@@ -35,17 +35,17 @@
 enum {
 	STANDARD = 3,     /* descriptors 0 to 2 */
 	CONTROL = 3,      /* the recorder's descriptor of the socket */
-	MAX_SWAPS = 9,    /* the standard ones, and the six files of sudo's I/O log */
+	MAX_SWAPS = 9,    /* the three standard descriptors, and the six files of sudo's I/O log */
 	WHY_SIZE = 512,   /* the buffer size for the reason why recording failed */
-	START_MS = 10000, /* the recorder gives the agent 5 s */
+	START_MS = 10000, /* the start timeout; the recorder itself waits up to 5 s for the agent */
 };
 
 static const char recorder_data[] = "pim_recorder";
 
 struct recorder {
 	pid_t sudo;
-	int control;         /* -1 once finished */
-	int saved[STANDARD]; /* what the standard descriptors were; -1 if not replaced */
+	int control;         /* the socket to the recorder; -1 once the recording has finished */
+	int saved[STANDARD]; /* copies of the original standard descriptors; -1 if not replaced */
 	bool failed;
 };
 
@@ -123,7 +123,7 @@ static int spawn(bool required)
 	return ends[0];
 }
 
-/* Receives the recorder's descriptors, and puts them in place. If it sends a text instead, that goes to why. */
+/* Receives the recorder's descriptors and installs them. If the recorder sends an error text, copies it to why[]. */
 static bool swap(struct recorder *r, char why[WHY_SIZE])
 {
 	int numbers[WHY_SIZE / sizeof(int)], fds[MAX_SWAPS], ready;
@@ -274,7 +274,8 @@ bool pim_start_recorder(pam_handle_t *pamh, bool required)
 	struct recorder *r = malloc(sizeof *r);
 	struct sudo_log log;
 
-	find_log(&log); /* first, because the recorder removes the files' names, and may fail after that */
+	/* Find the log before starting the recorder, which unlinks the log's files and may then fail. */
+	find_log(&log);
 	if (r) {
 		*r = (struct recorder){ .sudo = getpid(), .control = spawn(required), .saved = { -1, -1, -1 } };
 		if (r->control >= 0 && swap(r, why) && pam_set_data(pamh, recorder_data, r, free_recorder) == PAM_SUCCESS)
@@ -289,7 +290,7 @@ bool pim_start_recorder(pam_handle_t *pamh, bool required)
 	pim_make_printable(why);
 	if (required)
 		(void)dprintf(STDERR_FILENO, "pim-ssh: refused: the role requires session recording, and recording cannot start: %s\n", why);
-	else if (isatty(STDERR_FILENO)) /* a program would mistake the line for the command's output */
+	else if (isatty(STDERR_FILENO)) /* terminals only: a program would mistake the warning for output */
 		(void)dprintf(STDERR_FILENO, "pim-ssh: this sudo run is marked as unrecorded: %s\n", why);
 	return false;
 }

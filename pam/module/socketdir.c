@@ -52,7 +52,7 @@ static void show_other_screens(const char *stem, const char *dir, const struct p
 	(void)snprintf(path, sizeof path, "/run/pim-ssh/sockets/%s/../g-*/%lu", stem, (unsigned long)pw->pw_uid);
 	if (glob(path, GLOB_NOSORT, NULL, &grants) != 0)
 		return;
-	for (size_t i = 0; grants.gl_pathc > 1 && i < grants.gl_pathc; i++) /* one of them is dir itself */
+	for (size_t i = 0; grants.gl_pathc > 1 && i < grants.gl_pathc; i++) /* one match is always dir itself */
 		link_screens(grants.gl_pathv[i], dir, pw->pw_uid);
 	globfree(&grants);
 }

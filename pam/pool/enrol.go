@@ -103,7 +103,7 @@ func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain 
 		return unreached
 	}
 
-	// Every attempt makes a first token, until the brokers have checked this clock against theirs.
+	// Create a new initial token on every attempt, until the brokers have checked this machine's clock against theirs.
 	file, err := m.newToken(ctx, chain, broker.Host{})
 	if err != nil {
 		return cmp.Or(unreached, err) // prefer the connection error, because a newer revision may admit this machine
@@ -168,16 +168,18 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	return age >= renewAfter || age < 0
 }
 
-// mayBeLostByRestore reports whether restored brokers may have an earlier token of this host, with its old address.
-// If they lack its first token, they do not know the host, and the agent enrols it again.
+// mayBeLostByRestore reports whether a restore from backup may have left the brokers with an older token of this host,
+// and so with an old address. Only renewed tokens matter: if the initial token was lost, the brokers do not know the
+// host, and the agent enrols it again.
 func (m *Machine) mayBeLostByRestore(token statement.HostToken) bool {
 	restore, _ := m.AgentDir.LoadEpoch() // the agent repairs a damaged file
 	isRenewal := token.Admitted != 0
-	isInThePast := restore.Created < m.Clock.Now() // otherwise the next token would be due too
+	isInThePast := restore.Created < m.Clock.Now() // a restore dated in the future would make every new token due for renewal too
 	return isRenewal && isInThePast && token.Created <= restore.Created
 }
 
-// saveFirst saves a token before brokers have it, so that the machine enforces and has break-glass while they are down.
+// saveFirst saves the initial token before the brokers have accepted it. The machine can then enforce grants and allow
+// break-glass even while the brokers are down.
 func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enrolment, error) {
 	var err error
 	if held.Identity == nil {

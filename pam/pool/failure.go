@@ -17,7 +17,7 @@ import (
 // failureFile is in /run, because a full or read-only disk is one reason for a renewal to fail.
 const failureFile = "pool-renewal-failed"
 
-// Failure says why the last renewal failed. doctor makes a finding of it.
+// Failure says why the last token renewal failed. pim-hostd doctor reports it as a finding.
 type Failure struct {
 	Why        string `json:"why"`
 	OldAddress string `json:"old_address"` // the enrolled address, if the machine has another one now

@@ -77,8 +77,9 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, enrolled statement
 	return r.ByKey(name, key)
 }
 
-// nameIn returns this machine's name in a pool with a provisioning key: its hostname, put into the pattern if need be.
-// Once it is enrolled it keeps its name, because grants and the audit log refer to it.
+// nameIn returns this machine's name in a pool that uses a provisioning key. The name is the hostname, inserted into
+// the pool's name pattern if necessary. An enrolled machine keeps its name, because grants and the audit log refer to
+// it.
 func (m *Machine) nameIn(pool policy.Pool, enrolled statement.HostName) (statement.HostName, error) {
 	if enrolled != "" {
 		return enrolled, nil

@@ -42,8 +42,8 @@ func parseGroup(text string) []unixGroup {
 // shadowLine is an account's line in shadow: whether a password opens the account, and when it last changed.
 type shadowLine struct {
 	Usable  bool
-	Empty   bool      // anybody can log in
-	Changed int       // days since 1970; 0: unknown
+	Empty   bool      // the password is empty, so anybody can log in
+	Changed int       // the last password change, in days since 1970; 0 if unknown
 	Expires time.Time // when the account expires; zero if never
 }
 
@@ -84,8 +84,8 @@ func (m Machine) passwords() (map[string]shadowLine, error) {
 	return parseShadow(string(text)), err
 }
 
-// accounts adds each line of the account files as a state of its own, so that a difference names the account. No
-// password hash is stored.
+// accounts adds each line of passwd, shadow, group and gshadow to the snapshot separately, so that a change names the
+// affected account. No password hash is stored.
 func (s *scanner) accounts() {
 	made, _ := accounts.Files{Bindings: s.path(accounts.Machine.Bindings), Passwd: s.path(system.PasswdFile)}.Made()
 	for _, file := range []struct {
@@ -114,7 +114,7 @@ func (s *scanner) accounts() {
 		whole := s.states[file.path]
 		info, err := os.Lstat(s.path(file.path))
 		if err == nil {
-			whole.Mark = modeAndOwner(info) // the content is in the states of the lines
+			whole.Mark = modeAndOwner(info) // omit the file's content, because each line gets its own State below
 			s.states[file.path] = whole
 		}
 
@@ -133,12 +133,12 @@ func markOf(text string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// ServiceLines returns the marks of the account-file lines that systemd-sysusers adds for our own programs, keyed by
-// FILE:NAME. Nobody can log in to those accounts.
+// ServiceLines returns hashes (State.Mark) of the account-file lines that systemd-sysusers adds for our own programs,
+// keyed by FILE:NAME. Nobody can log in to those accounts.
 func (m Machine) ServiceLines() map[string]string {
 	marks := map[string]string{}
 	for _, file := range []string{"/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow"} {
-		text, _ := os.ReadFile(m.path(file)) // the snapshot names a file that cannot be read
+		text, _ := os.ReadFile(m.path(file)) // TakeSnapshot reports unreadable files
 		for line := range strings.Lines(string(text)) {
 			if fields := splitFields(line); isServiceLine(file, fields) {
 				marks[file+":"+fields[0]] = markOf(line)

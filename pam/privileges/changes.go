@@ -105,7 +105,7 @@ func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bo
 	case c.After.Mark == "":
 		return old.Package, old.Matches && !old.Unlisted && now.Package == "" && hasOtherVersion(old.Package)
 	}
-	// New digests under the same version mean that somebody edited the database.
+	// If a package's digests changed but its version did not, somebody edited the package database.
 	return now.Package, old.Matches && now.Matches && old.Target == now.Target && c.Before.Kind == c.After.Kind &&
 		c.Before.Detail == c.After.Detail &&
 		(hasOtherVersion(now.Package) || before.Packages[now.Package] == after.Packages[now.Package])

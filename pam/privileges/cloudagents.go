@@ -12,7 +12,7 @@ import (
 
 // CloudAgent is a program through which a cloud's API runs commands as root.
 type CloudAgent struct {
-	Name        string // host.yaml accepts it by this name
+	Name        string // the name by which host.yaml can accept this cloud agent
 	Service     string
 	Permissions string // the main cloud permissions that give root
 	units       []string

@@ -22,7 +22,7 @@ func (m Machine) Inventory(ctx context.Context) (hostprivileges.Host, error) {
 	read, errRules := m.readSudoers(ctx, basic)
 	doubts, errSources := m.doubtsOnAllRules(ctx, basic)
 	c := &collector{Machine: m, failed: []error{errAccounts, errRules, errSources}, stalls: stalls{limit: m.Limits.Stall}}
-	c.accounts, _ = m.readAccounts() // errAccounts has the error
+	c.accounts, _ = m.readAccounts() // the same error is already in errAccounts
 
 	host := hostprivileges.Host{Host: strings.ToLower(m.Hostname), Format: hostprivileges.Format, Defaults: read.defaults}
 	for _, a := range accounts {
@@ -69,8 +69,8 @@ func (m Machine) inventoryAccounts() ([]hostprivileges.Account, error) {
 	return all, errors.Join(errAccounts, errGroups, errShadow)
 }
 
-// withDirectoryGroups adds the groups that an account has from a directory. It leaves out those of /etc/group, because
-// a grant can give them for a window.
+// withDirectoryGroups adds the groups that an account has from a directory service such as LDAP. It skips groups
+// defined in /etc/group, because a grant can give those temporarily.
 func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint32) {
 	if !m.isThisMachine() {
 		return a.Groups, a.GIDs
@@ -91,7 +91,8 @@ func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint
 	return a.Groups, a.GIDs
 }
 
-// isThisMachine reports whether the running processes and the name service belong to the files that are read.
+// isThisMachine reports whether m is the live system rather than a test directory. Only then do running processes and
+// the name service apply.
 func (m Machine) isThisMachine() bool { return m.Root == "/" }
 
 // doubtsOnAllRules returns the reasons why sudo may not apply the rules as we read them, both as limits to add to each

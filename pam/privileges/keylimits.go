@@ -25,7 +25,9 @@ func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []s
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
 		var refusals []string
 		for _, s := range views {
-			ofAccount, _ := s.Refusal(a.Name, groups) // a refusal for some addresses stays in force under enforce
+			// Ignore refusals that apply only to some source addresses, because they still apply once the host
+			// enforces.
+			ofAccount, _ := s.Refusal(a.Name, groups)
 			if why := cmp.Or(ofAccount, c.refusalOfKey(ctx, s, a, k)); why != "" {
 				refusals = append(refusals, why)
 			}
@@ -83,7 +85,8 @@ func (c *collector) limitsOfKey(s sshd.Settings, a system.Account, k keyLine) []
 	if options := value(s, "PubkeyAuthOptions"); strings.Contains(options, "verify") && strings.HasPrefix(k.public.Type(), "sk-") {
 		limits = append(limits, "PubkeyAuthOptions "+options)
 	}
-	if s.Get("StrictModes") == "yes" && c.isWritable(k.File, a, 0o020) { // Debian's sshd allows this if the group has only one member
+	// Debian's sshd accepts a group-writable file if the group has only one member.
+	if s.Get("StrictModes") == "yes" && c.isWritable(k.File, a, 0o020) {
 		limits = append(limits, "StrictModes, as a group can write its file")
 	}
 	return limits
@@ -94,7 +97,7 @@ func acceptsAlgorithm(s sshd.Settings, key ssh.PublicKey) bool {
 	names := []string{key.Type()}
 	if plain, is := key.(ssh.CryptoPublicKey); is {
 		if public, is := plain.CryptoPublicKey().(*rsa.PublicKey); is {
-			// The setting is missing before OpenSSH 9.1, which gives 0.
+			// Before OpenSSH 9.1 there is no RequiredRSASize, so the minimum is 0.
 			if least, _ := strconv.Atoi(s.Get("RequiredRSASize")); public.N.BitLen() < least {
 				return false
 			}

@@ -62,7 +62,7 @@ func (v sshdView) equal(other sshdView) bool {
 	return v.from == other.from && slices.Equal(v.server.Args, other.server.Args)
 }
 
-// sshdSettings returns an account's settings in each view.
+// sshdSettings returns an account's effective sshd settings for each sshd and kind of connection.
 func (c *collector) sshdSettings(ctx context.Context, a system.Account) []sshd.Settings {
 	if c.sshds == nil {
 		c.sshds = c.findSSHDs(ctx)
@@ -113,7 +113,8 @@ func (c *collector) linesOf(file string) (lines []string, changed time.Time) {
 	return nil, time.Time{}
 }
 
-// keysIn returns the keys in the files that a setting names in any view, in sshd's order.
+// keysIn returns the keys in the files that an sshd keyword names in any of the given settings, in the order in which
+// sshd reads them.
 func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Account) []keyLine {
 	var keys []keyLine
 	read := map[string]bool{}

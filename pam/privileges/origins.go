@@ -18,7 +18,7 @@ import (
 
 // Origin says where a watched path comes from.
 type Origin struct {
-	Package string `json:"p,omitzero"` // the package that lists the path, or an unlisted link's target
+	Package string `json:"p,omitzero"` // the package that owns the path; if Unlisted is set, the package that owns the link's target
 	Matches bool   `json:"m,omitzero"` // the content of the file or link target matches the package
 	Target  string `json:"t,omitzero"` // for a link, its fully resolved target
 	// Unlisted is set for a link that no package lists, such as one that enables a unit.

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// OwnWrite is one change that enforce made. It explains a difference only from the state that enforce found to the state
-// that it left, so what somebody else does to the same file before or afterwards remains a difference.
+// OwnWrite is one change that pim-hostd enforce made. It explains only the exact transition from From to To, so anybody
+// else's change to the same file, before or afterwards, is still reported.
 type OwnWrite struct {
 	At      time.Time `json:"at"` // when enforce ended
 	Subject string    `json:"subject"`
@@ -96,7 +96,9 @@ func (s Scan) withOwnWrites(earlier Snapshot) Snapshot {
 	maps.Copy(states, earlier.States)
 	earlier.States = states
 
-	began := earlier.At.Add(-DefaultLimits().Time) // At is when that scan ended, and it may have read a file this much earlier
+	// At is when the earlier scan ended. Subtract a scan's time limit to get the earliest time at which it could have
+	// read a file.
+	began := earlier.At.Add(-DefaultLimits().Time)
 	for _, w := range s.OwnWrites {
 		mark := earlier.States[w.Subject].Mark
 		cameTooLate := !w.At.Before(s.Began) && mark == s.Snapshot.States[w.Subject].Mark

@@ -17,7 +17,7 @@ import (
 // packageDB is what dpkg or rpm says is installed. Root can write all of it.
 type packageDB struct {
 	packages map[string]Package
-	files    map[string]packagedFile // by usrMerged path
+	files    map[string]packagedFile // keyed by path, normalised with usrMerged
 }
 
 // Package is one installed package.
@@ -47,7 +47,7 @@ func (m Machine) readPackages(ctx context.Context) (packageDB, error) {
 	return db, err
 }
 
-// addFile adds a file. If several packages list the same directory, the first keeps it.
+// addFile records which package owns a path. A directory that several packages list belongs to the first package.
 func (db packageDB) addFile(pkg, path, digest string) {
 	path = usrMerged(path)
 	if digest != "" || db.files[path].pkg == "" {

@@ -59,8 +59,8 @@ var temporaryUnits = []string{"/run/systemd/transient/pim-hostd-surface.service"
 	"/run/systemd/transient/pim-hostd-enforce.service", "/run/systemd/transient/pim-hostd-account.service",
 	"/run/systemd/transient/*.scope", "/run/systemd/transient/*.scope.d"}
 
-// grantFiles matches the files of a grant: its rules, its unit and the units that end it. They are left out while the
-// grant is open.
+// grantFiles matches a grant's sudo rules, its unit and its expiry units. Snapshots omit these files while the grant is
+// open.
 var grantFiles = regexp.MustCompile(`^/run/(?:pim-ssh/sudoers\.d/g-|systemd/transient/pim-g-)([a-z2-7]{26})(?:\.service|-(?:end|last)\.(?:service|timer))?$`)
 
 // programDirs is root's search path.
@@ -71,7 +71,7 @@ var programDirs = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/u
 var setuidDirs = []string{"/usr", "/etc", "/root", "/opt", "/srv", "/boot", "/run", "/var", "/mnt", "/media",
 	"/dev/shm", "/run/user", "/tmp", "/var/tmp", "/home"}
 
-// startFiles are the files in a home that a shell reads at start, or sshd for it.
+// startFiles are the files in a home directory that a shell or sshd reads at login.
 var startFiles = []string{".ssh/rc", ".ssh/environment", ".profile", ".bash_profile", ".bash_login", ".bashrc",
 	".bash_logout", ".zshrc", ".zshenv", ".zprofile", ".pam_environment",
 	".config/systemd/user"}

@@ -8,8 +8,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// HowToRemove says how to close a way to root on a host that enforces. It returns "" for a privilege that gives nothing
-// there, that host.yaml intends, or that only opens an account which has another privilege.
+// HowToRemove returns advice on removing a standing privilege from an enforcing host. It returns "" in three cases: the
+// privilege has no effect while enforcing, host.yaml allows it on purpose, or it only gives access to an account that
+// has another privilege.
 func (m Machine) HowToRemove(p hostprivileges.Privilege) string {
 	accounts, _ := m.readAccounts() // the scan that found p has reported the errors
 	groups, _ := m.readGroups()

@@ -62,7 +62,8 @@ func (s *scanner) stop(ctx context.Context) bool {
 // home.
 const maxHomeFiles = 50
 
-// paths adds the files and links in each tree that matches pattern, stopping after most files per tree.
+// paths adds the files and links in each tree that matches pattern. The last argument limits the number of files per
+// tree.
 func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
 	pattern = s.path(pattern)
 	found, _ := guarded(&s.stalls, pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
@@ -151,7 +152,7 @@ func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 	return State{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail, Access: access}, unread
 }
 
-// content adds a file's content to the mark, or size and times if the file is large.
+// content writes a file's content to the hash. For a large file it writes the size and timestamps instead.
 func (m Machine) content(mark io.Writer, path string, info fs.FileInfo) error {
 	if info.Size() > m.Limits.Bytes {
 		fmt.Fprintln(mark, sizeAndTimes(info))
@@ -162,7 +163,7 @@ func (m Machine) content(mark io.Writer, path string, info fs.FileInfo) error {
 		return err
 	}
 	defer f.Close()
-	_, _ = io.Copy(mark, io.LimitReader(f, m.Limits.Bytes)) // a failed read just gives a different mark
+	_, _ = io.Copy(mark, io.LimitReader(f, m.Limits.Bytes)) // a failed read just gives a different hash
 	return nil
 }
 

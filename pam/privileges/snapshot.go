@@ -10,7 +10,7 @@ import (
 
 // Machine is the machine that is read. Root is "/" except in tests. All fields are required.
 type Machine struct {
-	Hostname  string // as sudo knows it
+	Hostname  string // the host name that sudo matches rules against
 	Root      string
 	GrantOnly []string // accounts that require a grant; their shell startup files are watched too
 	Now       func() time.Time
@@ -22,8 +22,8 @@ type Machine struct {
 type Limits struct {
 	Files int           // how many files are read
 	Bytes int64         // how much of one file is read; a larger file is compared by size and times
-	Time  time.Duration // for the whole scan
-	Stall time.Duration // for one call to a file system; a path that takes longer is skipped
+	Time  time.Duration // the time limit for the whole scan
+	Stall time.Duration // the time limit for one file system call; a slower path is skipped
 }
 
 // DefaultLimits are enough for a machine with half a million files.
@@ -31,7 +31,8 @@ func DefaultLimits() Limits {
 	return Limits{Files: 600_000, Bytes: 1 << 20, Time: 2 * time.Minute, Stall: 10 * time.Second}
 }
 
-// State is the state of one path or line. Equal marks mean equal states.
+// State is the state of one path, or of one line in an account file. Two states are equal if their Mark hashes are
+// equal.
 type State struct {
 	Kind   Kind   `json:"k"`
 	Mark   string `json:"m"`           // a hash, which does not reveal the content
@@ -66,9 +67,9 @@ type Snapshot struct {
 	States  map[string]State `json:"entries"`
 	LeftOut []string         `json:"left_out,omitempty"` // what could not be read, or was too much to read
 	Homes   []string         `json:"homes,omitzero"`     // the homes of grant-only accounts, whose startup files are watched
-	Skipped []string         `json:"skipped,omitempty"`  // paths that did not respond: nothing is known about what is in them
+	Skipped []string         `json:"skipped,omitempty"`  // paths whose file system hung, so their contents are unknown
 
-	// WithOrigins adds these.
+	// Packages and Origins are filled in by WithOrigins.
 	Packages map[string]Package `json:"packages,omitempty"`
 	Origins  map[string]Origin  `json:"origins,omitempty"`
 }
@@ -79,11 +80,12 @@ type Scan struct {
 	Snapshot  Snapshot                   `json:"print"`
 	Standing  []hostprivileges.Privilege `json:"standing"`
 	Failed    []string                   `json:"failed,omitempty"`  // errors of StandingPrivileges
-	Written   map[string]bool            `json:"written,omitempty"` // see Snapshot.AsWritten
+	Written   map[string]bool            `json:"written,omitempty"` // whether each generated file has the expected content, by path
 	Began     time.Time                  `json:"began,omitzero"`
-	OwnWrites []OwnWrite                 `json:"own_writes,omitempty"` // read after the snapshot was taken
+	// The changes that enforce made, read after the snapshot was taken.
+	OwnWrites []OwnWrite `json:"own_writes,omitempty"`
 
-	ServiceLines map[string]string `json:"service_lines,omitempty"` // see Machine.ServiceLines
+	ServiceLines map[string]string `json:"service_lines,omitempty"` // hashes of our service accounts' lines in the account files
 }
 
 // TakeSnapshot reads the machine. It fails only if the accounts cannot be read. LeftOut has everything else that is

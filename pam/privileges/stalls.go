@@ -23,7 +23,7 @@ var errStalled = errors.New("the file system does not respond")
 // stalls tracks the paths whose file system hangs. It is not safe for concurrent use.
 type stalls struct {
 	limit time.Duration
-	paths []string // including the Machine.Root prefix
+	paths []string // the paths that hang, including the Machine.Root prefix
 }
 
 // within runs call in a goroutine. If limit passes first, it abandons the goroutine and returns errStalled.
@@ -101,7 +101,7 @@ func (s *stalls) stat(path string) (fs.FileInfo, error) {
 func (s *stalls) walk(top string, visit fs.WalkDirFunc) {
 	info, err := guarded(s, top, func() (fs.FileInfo, error) { return os.Lstat(top) })
 	if err == nil {
-		_ = s.walkEntry(top, fs.FileInfoToDirEntry(info), visit) // its only error is fs.SkipAll
+		_ = s.walkEntry(top, fs.FileInfoToDirEntry(info), visit) // walkEntry's only error is fs.SkipAll
 	} else if !errors.Is(err, errStalled) && !errors.Is(err, unix.ENOTDIR) {
 		_ = visit(top, nil, err)
 	}

@@ -131,7 +131,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	host := hostprivileges.Host{Defaults: read.defaults}
 	host.Accounts, _ = c.inventoryAccounts() // other steps of the scan report these errors
 
-	for _, account := range read.kept { // such an account may also have rules in a directory service
+	for _, account := range read.kept { // An account that keeps its own sudo rules may also have rules in a directory service.
 		c.privileged[account] = "sudo"
 		c.add(hostprivileges.Privilege{Kind: hostprivileges.KindExempt, Subject: account, Detail: "keeps its own sudo rules"})
 	}

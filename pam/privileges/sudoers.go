@@ -118,7 +118,7 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) ho
 	r := hostprivileges.SudoRule{As: words(c.Users), Commands: words(c.Commands), Password: !has("authenticate", false),
 		AsDefault: c.Users == nil && c.Groups == nil, Elsewhere: where == hostprivileges.No}
 	if r.As == nil {
-		r.As = []string{""} // only the group changes
+		r.As = []string{""} // the rule lets the caller change only the group, not the user
 	}
 
 	if has("authenticate", true) {
@@ -133,11 +133,13 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) ho
 	}
 	if slices.ContainsFunc(s.Users, func(user sudoers.Item) bool { return user["negated"] != nil }) {
 		r.Users = words(s.Users)
-		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", ")) // for policy drafts by a version that does not read r.Users
+		// Repeat the users in Limits, for versions that draft a policy without reading r.Users.
+		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", "))
 	}
 	for _, name := range slices.Concat(hostprivileges.Confinements, conditions) {
 		if slices.ContainsFunc(slices.Concat(c.Options, c.Commands), func(item sudoers.Item) bool {
-			return item[name] != nil && item[name] != false && item[name] != "*" // with * the caller chooses
+			// The value "*" lets sudo's caller choose, so it is not a limit.
+			return item[name] != nil && item[name] != false && item[name] != "*"
 		}) {
 			r.Limits = append(r.Limits, name)
 		}
@@ -182,7 +184,7 @@ func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) host
 func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Item) hostprivileges.Match {
 	var names []string
 	matches := func(word string) (answers hostprivileges.Match) {
-		if names == nil { // most lists are ALL, and need no resolver
+		if names == nil { // resolve the names lazily, because most host lists are just ALL
 			names = m.hostNames(ctx)
 		}
 		for _, name := range names {
@@ -213,7 +215,7 @@ func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Ite
 func (m Machine) hostNames(ctx context.Context) []string {
 	if m.isThisMachine() {
 		out, _ := system.Runner{Timeout: 10 * time.Second}.Run(ctx, m.Platform.Programs.Getent, "ahosts", m.Hostname)
-		first, _, _ := strings.Cut(string(out), "\n") // ADDRESS STREAM NAME
+		first, _, _ := strings.Cut(string(out), "\n") // getent prints "ADDRESS STREAM NAME"
 		if fields := strings.Fields(first); len(fields) == 3 {
 			return []string{m.Hostname, fields[2]}
 		}

@@ -17,9 +17,9 @@ import (
 
 const (
 	slotBytes = 4096
-	// maxLead is how much newer than a batch's first report another report may be, if joining the batch moves it ahead
-	// of other grants' reports. Readers of the audit log assume that a grant's reports are complete once they see a
-	// report from a minute after its end.
+	// maxLead limits how far batching can move a report ahead of other grants' reports: the report must be at most this
+	// much newer than the batch's first report. Readers of the audit log assume that a grant's reports are complete
+	// once they see a report from a minute after the grant's end.
 	maxLead statement.Seconds = 20
 )
 
@@ -57,8 +57,8 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 }
 
 // writeGroup saves a group as one batch. If the batch is too large, contains an invalid report or does not fit into the
-// queue, it is halved recursively, and single reports go to writeOne. before is called with each part just before it
-// gets a sequence number. For coming, see write. The caller holds filesMu.
+// queue, it is halved recursively, and single reports go to writeOne. The "before" callback runs just before each part
+// gets a sequence number. The "coming" argument is explained at outbox.write. The caller holds filesMu.
 func (o *outbox) writeGroup(g group, coming int, before func(group), writeOne func(statement.Report, int) error) error {
 	if len(g.reports) == 1 {
 		before(g)
@@ -105,7 +105,8 @@ func (o *outbox) splitBatch(name file) error {
 	if err != nil {
 		return err
 	}
-	for position, r := range batch.Each() { // a file that an interrupted split has replaced yields position 0
+	// Position 0 means that an interrupted split has already replaced the batch with a single report.
+	for position, r := range batch.Each() {
 		switch {
 		case position == 0:
 		case position < len(batch.Batch):
@@ -143,7 +144,8 @@ func (o *outbox) undoSplit(l listing) error {
 	return nil
 }
 
-// hasInterruptedSplit reports whether the first file is named as a batch although parts of it have files.
+// hasInterruptedSplit reports whether splitBatch was interrupted: the first file is still named as a batch, but files
+// for its parts exist.
 func (l listing) hasInterruptedSplit() bool {
 	mark := l.files[0].partMark()
 	return l.files[0].has(markBatch) && slices.ContainsFunc(l.files, func(f file) bool { return f.has(mark) })

@@ -32,7 +32,8 @@ type breakglassWatcher struct {
 	// refused is Reporter.Refused.
 	refused func(service string, account statement.Account, grant broker.Stem, why string)
 
-	disk storage.Waiter // for writes to Entries.AgentDir, so that sessions are still reported while those hang
+	// Disk limits the wait for writes to BreakglassFiles.Dir, so that sessions are still reported while the disk hangs.
+	disk storage.Waiter
 
 	isCaughtUp bool                             // reportNew could read the files, and nothing is left to report
 	tracked    trackedReports                   // the queued and acknowledged reports, as of the last poll
@@ -56,7 +57,7 @@ const (
 	pollPause    = 2 * time.Second
 	maxAtOnce    = 100
 	repeatPause  = time.Hour // delay before a lost or refused report is repeated
-	refusedEvery = 15        // polls between checks for refused logins, since each starts a program
+	refusedEvery = 15        // the number of polls between checks for refused logins; each check starts a program
 )
 
 // run reports new break-glass and console sessions until ctx ends. It reports none while the brokers' rules version is
@@ -144,7 +145,7 @@ func (w *breakglassWatcher) reopenIfRemoved(p breakglassProgress) breakglassProg
 // counter is missing or went backwards, somebody removed files, and that is reported under a new session number.
 func (w *breakglassWatcher) reportNew(p breakglassProgress, known bool) breakglassProgress {
 	if _, err := w.BreakglassFiles.read("last"); storage.IsShortage(err) {
-		return p // every file would look lost
+		return p // without resources to read them, all session files would look lost
 	}
 
 	last, counted := w.BreakglassFiles.last()
@@ -177,7 +178,7 @@ func (w *breakglassWatcher) reportNew(p breakglassProgress, known bool) breakgla
 		return p
 	}
 
-	if w.out.hasQueued() { // track sees only saved reports, and a killed agent may have left unsaved ones
+	if w.out.hasQueued() { // Flush first: outbox.track sees only saved reports, and a killed agent may have left some unsaved.
 		w.out.Flush()
 	}
 	var err error
@@ -235,8 +236,8 @@ func (w *breakglassWatcher) put(r statement.Report) {
 	w.out.Put(r)
 }
 
-// startReport returns the report of a session's start, or a gap report if its file is missing or invalid. at is the
-// report's time if every call would give the same time, and otherwise zero.
+// startReport returns the report of a session's start, or a gap report if the session's file is missing or invalid. The
+// second result is the report's time, or zero if that time could differ between calls.
 func (w *breakglassWatcher) startReport(number uint64) (_ statement.Report, at statement.Time) {
 	e, err := w.BreakglassFiles.readBreakglassSession(number)
 	switch {
@@ -294,7 +295,8 @@ func (w *breakglassWatcher) endReport(number uint64) (_ statement.Report, isOver
 	if w.BreakglassFiles.Logs != nil && e.service == "sshd" {
 		var dirs []string
 		if err == nil {
-			dirs, _ = w.BreakglassFiles.recordingDirs(e.lastRecording, left.lastRecording) // the end's report says what is missing
+			// The report of the session's end lists missing recordings.
+			dirs, _ = w.BreakglassFiles.recordingDirs(e.lastRecording, left.lastRecording)
 		}
 		w.BreakglassFiles.Logs(number, dirs, over)
 	}

@@ -34,8 +34,9 @@ type trackedReport struct {
 // a queued report, or the audit log position of an acknowledged one.
 type trackedReports map[any]trackedReport
 
-// track returns the queued and acknowledged reports, reading only those that are not in before. It reads the queue
-// first, so that it misses none: the follower saves an acknowledgement before the report leaves the queue.
+// track returns the queued and acknowledged reports. It reuses the entries of its previous result, which the caller
+// passes in. It reads the queue first so as to miss no report, because an acknowledgement is saved before its report
+// leaves the queue.
 func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	all := trackedReports{}
 	add := func(key any, d delivery, read func() (statement.Report, error)) {

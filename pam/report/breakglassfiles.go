@@ -21,7 +21,7 @@ import (
 // custodians. The zero value has no files.
 type BreakglassFiles struct {
 	Dir        string // directory with one file per session, named by its number
-	Spare      string // fallback directory, used while the disk of AgentDir is full
+	Spare      string // fallback directory, used while the disk that holds Dir is full
 	Recordings string
 	Cgroups    string // the cgroups in which break-glass sessions run
 
@@ -38,7 +38,7 @@ type breakglassSession struct {
 	service       string // sshd, login, or pim-hostd for a drill
 	account       statement.Account
 	lastRecording uint64   // the number of sudo's last recording when the session began
-	items         []string // the items of its report
+	items         []string // the items to include in the session's report
 }
 
 // breakglassEnd holds the fields that enter.sh wrote when a session ended.
@@ -90,7 +90,7 @@ func (f BreakglassFiles) readBreakglassSession(number uint64) (breakglassSession
 	return e, nil
 }
 
-// read returns a file from AgentDir, or from Spare if it is missing or empty there. A full disk leaves empty files.
+// read returns a file from f.Dir, or from f.Spare if it is missing or empty in f.Dir. A full disk leaves empty files.
 func (f BreakglassFiles) read(name string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(f.Dir, name))
 	if len(text) == 0 {
@@ -101,9 +101,9 @@ func (f BreakglassFiles) read(name string) (string, error) {
 	return string(text), err
 }
 
-// saveSpare copies to AgentDir what is only in Spare, so that it outlasts a reboot.
+// saveSpare copies files that exist only in f.Spare to f.Dir, so that they survive a reboot.
 func (f BreakglassFiles) saveSpare() error {
-	files, _ := os.ReadDir(f.Spare) // it exists only once the disk has been full
+	files, _ := os.ReadDir(f.Spare) // the directory exists only if the disk has been full
 	for _, file := range files {
 		text, err := os.ReadFile(filepath.Join(f.Spare, file.Name()))
 		path := filepath.Join(f.Dir, file.Name())
@@ -165,7 +165,8 @@ func (f BreakglassFiles) last() (last uint64, counted bool) {
 	return last, counted
 }
 
-// writeLast writes the last session number to AgentDir or, if that fails, to Spare. enter.sh continues counting from it.
+// writeLast writes the last session number to f.Dir or, if that fails, to f.Spare. enter.sh continues counting from
+// that number.
 func (f BreakglassFiles) writeLast(last uint64, disk *storage.Waiter) error {
 	write := func(dir string) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -183,7 +184,8 @@ func (f BreakglassFiles) writeLast(last uint64, disk *storage.Waiter) error {
 	return nil
 }
 
-// end reports whether a session has ended. Fields of left that enter.sh did not write are zero.
+// end reports whether a break-glass or console session has ended, and returns the details that enter.sh wrote. Missing
+// details are zero.
 func (f BreakglassFiles) end(number uint64, e breakglassSession, boot string) (left breakglassEnd, over bool) {
 	if text, err := f.read(fmt.Sprintf("%d.left", number)); err == nil {
 		for line := range strings.Lines(text) {
@@ -218,7 +220,7 @@ func (f BreakglassFiles) end(number uint64, e breakglassSession, boot string) (l
 
 // Drill is the last break-glass drill on this host.
 type Drill struct {
-	At     statement.Time // zero: never
+	At     statement.Time // zero if there has never been a drill
 	Failed []string
 }
 

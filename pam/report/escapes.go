@@ -188,7 +188,8 @@ func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) stri
 		fmt.Sprintf("SUDO_UID=%d", b.Holder)) {
 		return "sudo began it for the holder"
 	}
-	// The PAM module gives this path to every session (socketdir.c). A snap leaves the unit too soon for a sample.
+	// The PAM module puts this path into every session's environment (socketdir.c). That catches snap programs, which
+	// leave the unit before they can be sampled.
 	if strings.Contains(string(environ), "=/run/pim-ssh/sockets/"+string(stem)+"/") {
 		return "it has the environment of the grant's sessions"
 	}

@@ -7,8 +7,8 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// awaitPoll waits for the next tick of a loop that watches sessions, or until ctx ends. While the loop has nothing to
-// watch and begun is not set, it wakes only with the agent's other loops.
+// awaitPoll waits for the next poll of a loop that watches sessions, or until ctx ends. An idle loop wakes only
+// together with the agent's other loops, or when a session begins.
 func awaitPoll(ctx context.Context, c clock.Clock, pause time.Duration, isIdle bool, begun clock.Event) {
 	if isIdle {
 		select {

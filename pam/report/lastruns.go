@@ -64,8 +64,8 @@ func (r *sudoRuns) isWaiting(grant broker.Stem) bool { return r.waiting[grant] |
 // finish reports all pending runs and second ends when the agent stops, because a restart would forget them. No more
 // sessions can start, so no log line needs to wait for its session.
 func (r *sudoRuns) finish() {
-	r.pollAt(r.clock.Boot() + maxWait)   // the lines that were read
-	r.pollAt(r.clock.Boot() + 2*maxWait) // the rest of the log
+	r.pollAt(r.clock.Boot() + maxWait)   // report the lines that were already read
+	r.pollAt(r.clock.Boot() + 2*maxWait) // read and report the rest of sudo's log
 	for _, s := range r.sessions {
 		r.report(*s, typedCommand(s.Cmdline), asTyped)
 	}

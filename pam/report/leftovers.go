@@ -39,11 +39,11 @@ type residueWatcher struct {
 	dirty     map[broker.Stem]bool      // baselines that changed since they were saved
 	ended     map[broker.Stem]bool
 	scanDue   bool        // a scan was requested, for example because a grant opened
-	last      snapshotRef // the newest snapshot; its Hash is empty before the first
-	asRoot    []uint32    // uids of the accounts that could become root at that scan
+	last      snapshotRef // the newest snapshot; Hash is empty until a scan has finished
+	asRoot    []uint32    // uids of the accounts that could become root, as of the newest scan
 
-	// only run uses these
-	failures int // scans that failed since the last that succeeded
+	// Only the run method uses the fields below.
+	failures int // the number of consecutive failed scans
 	standing reportedPrivileges
 }
 
@@ -70,8 +70,8 @@ type baseline struct {
 
 	grant       *broker.Grant // nil until this agent process has opened the grant
 	reach       *reach
-	others      map[broker.Stem]*reach // the reach of each grant in With
-	idleAtFirst bool                   // nothing had run under the grant when the scan First ended
+	others      map[broker.Stem]*reach // what the holder of each overlapping grant could do
+	idleAtFirst bool                   // the grant was still unused when its first scan ended
 }
 
 const (
@@ -89,11 +89,11 @@ const (
 	maxWith         = 64
 )
 
-// newResidueWatcher makes a watcher, and reads which grants an earlier agent did not finish comparing.
+// newResidueWatcher creates a watcher, and loads the grants whose changes an earlier agent had not yet reported.
 func newResidueWatcher(c Config, out *outbox) *residueWatcher {
 	w := &residueWatcher{Config: c, out: out, escapes: newEscapeWatcher(c), wake: clock.NewEvent(), scanDue: true,
 		baselines: map[broker.Stem]*baseline{}, dirty: map[broker.Stem]bool{}, ended: map[broker.Stem]bool{}}
-	w.escapes.inUse = w.markUsed // for sessions that began under an earlier agent
+	w.escapes.inUse = w.markUsed // catches sessions that began before the agent restarted
 	w.load()
 	return w
 }
@@ -464,7 +464,7 @@ func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 		return p, errors.New("there was no scan")
 	}
 	err = w.AgentDir.ReadJSON(&p, storage.PrivilegesDir, l.Hash+".print")
-	p.At = l.At // equal snapshots share a file
+	p.At = l.At // identical snapshots share a file, so the stored time may be another scan's
 	return p, err
 }
 

@@ -33,7 +33,7 @@ type outbox struct {
 	clock    clock.Clock
 	log      *slog.Logger
 
-	maxQueued  int // limit on unsigned reports; 50% higher for the kinds that isKept selects
+	maxQueued  int // the limit on unsigned reports; important kinds (see isKept) may exceed it by 50%
 	maxWaiting int // slots for reports that wait for a broker; see capacity.go
 	maxRefused int // limit on the refused reports that are kept on disk
 
@@ -51,17 +51,17 @@ type outbox struct {
 	queue   *queue     // nil while no report is queued
 	// inherited are the queues that a killed agent left. They are saved first.
 	inherited []*queue
-	isSaving  bool // a Flush has taken queues, and has not saved them all
+	isSaving  bool // a Flush is in progress and has reports that are not saved yet
 
-	filesMu sync.Mutex // guards the state directory's directory of reports, their numbers, and the fields below
-	count   int        // slots that the files in that directory take
+	filesMu sync.Mutex // filesMu guards the report files, their sequence numbers and the fields below.
+	count   int        // the queue slots that the report files occupy
 	isFull  bool       // the full queue has been logged already
-	isGap   bool       // the last number that was used has no report
+	isGap   bool       // the last sequence number was skipped or has no saved report
 	shares  map[statement.Account]*share
 
-	unused atomic.Uint64 // sums.Unused, for other goroutines
+	unused atomic.Uint64 // a copy of sums.Unused that other goroutines can read
 
-	// Only the goroutine of Send uses these.
+	// Only the goroutine that runs Send uses the fields below.
 	sums       sums
 	renumbered int // calls of renumber since a broker last accepted a report
 }
@@ -92,7 +92,7 @@ func newOutbox(c Config) (*outbox, error) {
 	o.unused.Store(o.sums.Unused)
 
 	o.inherited = inheritQueues(c.AgentDir)
-	if len(o.inherited) > 0 { // saving them here would delay the start on a slow disk
+	if len(o.inherited) > 0 { // Save the inherited reports in the background, so that a slow disk does not delay startup.
 		o.queued.Set()
 		o.saveNow.Set()
 	}
@@ -119,7 +119,7 @@ func (o *outbox) Put(report statement.Report) {
 
 	o.queued.Set()
 	switch report.What {
-	case statement.GrantEnded, statement.CommandRequested, statement.HostReady: // a user is waiting for these
+	case statement.GrantEnded, statement.CommandRequested, statement.HostReady: // a user is waiting for these reports
 		o.saveNow.Set()
 	default:
 		if isLong {
@@ -171,7 +171,7 @@ func (o *outbox) Flush() {
 		if q.dropped > 0 {
 			o.log.Error("lost reports: they came faster than they could be saved, or the agent was killed while /run was full",
 				"at_least", q.dropped)
-			o.skipNumber() // the gap must come before any end of the lost reports' grant
+			o.skipNumber() // the gap must precede any report that the affected grant has ended
 		}
 		o.saveQueue(q)
 		q.copy.Remove()
@@ -264,8 +264,8 @@ func tidied(report statement.Report, now statement.Time) statement.Report {
 	return report
 }
 
-// write numbers, signs and saves a report, adding mark to its file name. coming is the number of reports about to be
-// written, including this one. The caller holds filesMu.
+// write numbers, signs and saves a report, adding mark to its file name. The "coming" argument is the number of reports
+// about to be written, including this report. The caller holds filesMu.
 func (o *outbox) write(report statement.Report, coming int, mark string) error {
 	report.Sequence = o.agentDir.NextSequence(coming)
 	o.isGap = true

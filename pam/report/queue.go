@@ -17,7 +17,7 @@ import (
 // queue holds unsigned reports that will be saved together.
 type queue struct {
 	reports   []statement.Report
-	positions []int // the position of each report in the copy
+	positions []int // the position of each report in the queue's copy in /run
 	dropped   int   // the number of reports lost
 	copy      *storage.QueueCopy
 }
@@ -38,7 +38,8 @@ func (q *queue) add(report statement.Report, now statement.Time) {
 	q.note(queueLine{Report: &report})
 }
 
-// drop counts a report that does not fit. It abandons the copy, so that a restarted agent leaves a gap too.
+// drop counts a report that does not fit into the queue. It abandons the queue's copy in /run, so that a restarted
+// agent also leaves a gap in the sequence numbers.
 func (q *queue) drop() {
 	q.dropped++
 	q.copy.Abandon()
@@ -53,12 +54,13 @@ func (q *queue) note(line queueLine) {
 	q.copy.Append(append([]byte{'\n'}, data...)) // the newline comes first, because the last line may be torn
 }
 
-// inheritQueues returns what earlier agents queued and did not save, oldest first. Call it before any number is used.
+// inheritQueues returns the reports that earlier agents queued but did not save, oldest first. Call it before using any
+// sequence number.
 func inheritQueues(agentDir *storage.AgentDir) (queues []*queue) {
 	for _, c := range agentDir.QueueCopies() {
 		q, unused := parseQueue(c.Read(), agentDir.LastSequence())
 		q.copy = c
-		for _, number := range unused { // clear the number's positions, because another report may get it
+		for _, number := range unused { // Cancel each unused sequence number in the copy, because another report may get that number.
 			q.note(queueLine{Number: number})
 		}
 		queues = append(queues, q)

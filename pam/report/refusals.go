@@ -23,7 +23,9 @@ func (o *outbox) putRefusal(service string, account statement.Account, grant bro
 	}
 	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: o.clock.Now(),
 		Why: why}
-	if account != "" && !account.IsPlain() { // older brokers may reject such a name, which need not come from any policy
+	// Older brokers may reject an unusual account name, and a refused account need not be in any policy. Put the name
+	// into the reason instead.
+	if account != "" && !account.IsPlain() {
 		report.Account = ""
 		report.Why = string(account) + ": " + why
 	}

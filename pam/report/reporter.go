@@ -65,7 +65,7 @@ type Config struct {
 	SudoLog string // the file to which sudo logs what runs under grants
 
 	BreakglassFiles BreakglassFiles
-	BreakglassWatch *filewatch.Watch // nil: Entries are read at every poll
+	BreakglassWatch *filewatch.Watch // if nil, BreakglassFiles are read at every poll
 	BootID          string
 	// RefusedCustodians returns the logins to breakglass that sshd refused since the last call.
 	RefusedCustodians func(ctx context.Context) ([]string, error)
@@ -84,7 +84,7 @@ type Reporter struct {
 	breakglass *breakglassWatcher
 	residue    *residueWatcher
 
-	sessionCount, refusalCount atomic.Uint64 // since the agent started
+	sessionCount, refusalCount atomic.Uint64 // totals since the agent started
 }
 
 // New makes a reporter. It takes over what an earlier agent left in the state directory.
@@ -183,7 +183,7 @@ func (r *Reporter) GrantOpened(g broker.Grant) { r.residue.grantOpened(g) }
 // reported.
 func (r *Reporter) GrantClosed(grant broker.Stem) { r.residue.grantClosed(grant) }
 
-// Recovered is GrantClosed for the grants that closed while no agent ran.
+// Recovered calls GrantClosed for each grant that closed while the agent was not running.
 func (r *Reporter) Recovered(isClosed func(broker.Stem) bool) {
 	for _, grant := range r.residue.watchedGrants() {
 		if isClosed(grant) {
@@ -201,8 +201,8 @@ func (r *Reporter) HasWaiting() bool { return r.waiting() > 0 }
 // Stats holds a Reporter's metrics.
 type Stats struct {
 	Waiting            int     // queue slots used by reports that no broker has accepted yet
-	Used               float64 // Waiting as a part of its limit, from 0 to 1
-	Sessions, Refusals uint64  // since the agent started
+	Used               float64 // Waiting as a fraction of its limit, from 0 to 1
+	Sessions, Refusals uint64  // counts since the agent started
 }
 
 // Stats returns the current metrics.

@@ -37,11 +37,11 @@ import (
 const (
 	markUrgent      = "-urgent"
 	markEnd         = "-end"        // the end of a grant, or of a break-glass or console session
-	markKept        = "-kept"       // never dropped to make room
+	markKept        = "-kept"       // the report is never dropped when the queue is full
 	markBatch       = "-batch"      // followed by the number of slots that the batch takes
 	markPart        = "-part"       // followed by the number of the batch that the report was split from
-	markOvertaking  = "-overtaking" // it is being sent ahead of others
-	markPlaceholder = "-sent"       // it was sent ahead of others
+	markOvertaking  = "-overtaking" // the report is being sent ahead of earlier reports
+	markPlaceholder = "-sent"       // the report was already sent, ahead of earlier reports
 )
 
 // isUrgent reports whether a user is waiting for a report, or it raises an alert.
@@ -150,9 +150,11 @@ func (o *outbox) list() (listing, error) {
 	return l, err
 }
 
-// leastOvertaken is how many files must be ahead of an urgent report before it overtakes them. Fewer are sent in about
-// a second, so on an ordinary day the audit log stays in chronological order. A single batch is overtaken too, because
-// brokers may delay it for seconds, but not by an end, which would then need a second report.
+// leastOvertaken is how many files must be ahead of an urgent report before it overtakes them. Fewer files are sent in
+// about a second, so on an ordinary day the audit log stays in chronological order.
+//
+// An urgent report also overtakes a single batch, because brokers may delay a batch for seconds. Reports of an end do
+// not, because they would then have to be sent twice.
 const leastOvertaken = 10
 
 // next returns the position of the report to send next. Unless mayOvertake is set, it does not choose a new urgent
@@ -184,8 +186,8 @@ func (l listing) passesBatch(urgent int) bool {
 	return !l.files[urgent].has(markEnd) && slices.ContainsFunc(l.files[:urgent], func(f file) bool { return f.has(markBatch) })
 }
 
-// Pauses before retrying after a broker could not accept a report. The first is the time that the brokers' rate limit
-// for a host takes to refill.
+// Pauses before retrying after a broker could not accept a report. firstSendPause is how long the brokers' per-host
+// rate limit takes to refill.
 const (
 	firstSendPause = time.Second
 	maxSendPause   = 10 * time.Second
@@ -324,7 +326,8 @@ func (o *outbox) renumber(refused error) error {
 
 	skip := uint64(storage.UnknownNumbers)
 	if o.renumbered > 0 {
-		// The snapshot is old, or was restored before. The time in milliseconds grows faster than any host's numbers.
+		// The first skip was too small: the machine's snapshot is old, or was restored before. Skip to the time in
+		// milliseconds, which grows faster than any host's sequence numbers.
 		last := o.agentDir.LastSequence()
 		skip = max(last+skip, uint64(o.clock.Wall().UnixMilli())) - last
 	}
@@ -332,7 +335,7 @@ func (o *outbox) renumber(refused error) error {
 	o.agentDir.SkipSequence(skip)
 
 	names, err := o.agentDir.List(storage.ReportDir)
-	for _, name := range slices.Backward(names) { // so that an interruption keeps their order
+	for _, name := range slices.Backward(names) { // rename the newest file first, so that an interruption preserves the order
 		if f := file(name); f.number() > 0 && err == nil {
 			err = o.renameLocked(f, f.numbered(f.number()+skip))
 		}
@@ -340,14 +343,14 @@ func (o *outbox) renumber(refused error) error {
 	return cmp.Or(err, errChanged)
 }
 
-// saveSecondEnd queues a second end behind all waiting reports, if the file that is about to overtake them holds the
-// end of a grant.
+// saveSecondEnd is called before a report overtakes others. If the report is the end of a grant, it queues a repeat of
+// that end behind all waiting reports.
 func (o *outbox) saveSecondEnd(name file) error {
 	end, err := o.read(string(name))
 	if err != nil || end.What != statement.GrantEnded {
 		return nil // a read error is handled when the file is sent
 	}
-	if end.IsEndAhead() { // it has a second end already: see lastruns.go
+	if end.IsEndAhead() { // lastruns.go has already arranged to repeat this report
 		return nil
 	}
 
@@ -391,7 +394,8 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	}
 
 	report.Sequence = number
-	if name.has(markOvertaking) && name.has(markUrgent) { // not for a batch's parts, which overtake only its last report
+	// Mark only urgent reports as sent ahead. The parts of a split batch overtake only that batch's last report.
+	if name.has(markOvertaking) && name.has(markUrgent) {
 		if report.What == statement.GrantEnded && !report.IsAhead() {
 			report.Why += statement.WhyAhead
 		}

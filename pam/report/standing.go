@@ -11,15 +11,15 @@ import (
 
 // reportedPrivileges is the last report about privileges that exist without a grant, and since when each is known.
 type reportedPrivileges struct {
-	Reported []string                  `json:"told"` // items, without times
-	At       statement.Time            `json:"at"`   // 0: never
+	Reported []string                  `json:"told"` // the reported privileges, without their times
+	At       statement.Time            `json:"at"`   // when the report was made; 0 if never
 	Since    map[string]statement.Time `json:"since"`
 }
 
 func loadStanding(s *storage.AgentDir) (last reportedPrivileges) {
 	err := s.ReadJSON(&last, storage.StandingPrivilegesFile)
 	if err != nil || last.Since == nil {
-		return reportedPrivileges{Since: map[string]statement.Time{}} // everything is reported again
+		return reportedPrivileges{Since: map[string]statement.Time{}} // with an empty state, all privileges are reported again
 	}
 	return last
 }

@@ -43,15 +43,16 @@ type sudoRuns struct {
 	mu      sync.Mutex           // guards the next four fields, and is never held for long: a sudo run waits for it
 	started []*system.Session    // sessions started since the last poll
 	waiting map[broker.Stem]bool // the grants of the sessions whose commands are not reported yet
-	ends    []secondEnd          // see lastruns.go
-	behind  time.Time            // the agent's start time; zero once all older lines are reported
+	ends    []secondEnd          // repeated reports of grant ends, waiting for their sudo runs; see lastruns.go
+	behind  time.Time            // the agent's start time; zero once all log lines from before then are reported
 
-	sessions []*system.Session // without a line yet, sorted by Asked; only run uses them
-	typed    []*system.Session // the last maxTyped that were reported without a line; only run uses them
-	lines    []logLine         // lines without a session yet; only run uses them
-	runs     []matchedRun      // the last maxRuns; only run uses them
-	taken    []byte            // the text of file.Taken, which is kept until the last of lines is reported; only run uses it
-	backup   []byte            // see sudobackup.go; only run uses it
+	// Only the run method uses the fields below.
+	sessions []*system.Session // sessions not yet matched to a log line, sorted by Asked
+	typed    []*system.Session // the last maxTyped sessions that were reported without a log line
+	lines    []logLine         // log lines not yet matched to a session
+	runs     []matchedRun      // the last maxRuns matched sudo runs
+	taken    []byte            // the content of file.Taken, kept until all of its lines are reported
+	backup   []byte            // the unreported log lines as last saved to disk; see sudobackup.go
 }
 
 // logLine is a line of sudo's log that waits for its session.
@@ -71,7 +72,7 @@ const (
 	maxTyped = 1024
 )
 
-// How long lines and sessions wait for each other.
+// Time limits for matching sudo's log lines with sessions.
 const (
 	// minWait is how old a line must be before it is matched. sudo writes the line before the command starts, so
 	// matching at once could pick another run's session. The earliest line gets the earliest session, which matches as
@@ -118,7 +119,7 @@ func (r *sudoRuns) sessionStarted(s system.Session) {
 	}
 }
 
-// takeStarted adds the new sessions to those that wait for their line.
+// takeStarted adds newly started sessions to the list of sessions that await a line in sudo's log.
 func (r *sudoRuns) takeStarted() {
 	r.mu.Lock()
 	started := r.started
@@ -168,7 +169,7 @@ func (r *sudoRuns) pollAt(now time.Duration) {
 	if err := r.file.RemoveTaken(); err != nil {
 		r.journal.Error("cannot remove the reported part of sudo's log; it is reported again after a restart", "error", err)
 	}
-	r.read(now) // start the next lines' waiting time now
+	r.read(now) // read the next log lines at once, so that their wait for a session starts now
 }
 
 func (r *sudoRuns) read(now time.Duration) {
@@ -246,9 +247,9 @@ const (
 
 // matchRule says which sessions fit a line.
 type matchRule struct {
-	after   time.Duration // how long the line has waited
+	after   time.Duration // how long a log line must have waited before this rule applies
 	isTyped bool          // the session's command line must end with the line's words
-	early   time.Duration // how long before the line's start the session may have been asked for; 0: any time
+	early   time.Duration // how long before the logged start time the session may have been requested; 0 means no limit
 }
 
 // matchRules are tried in this order, each for all lines that have waited long enough.

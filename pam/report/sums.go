@@ -28,7 +28,7 @@ type sums struct {
 	// Unused counts the sequence numbers that summarised reports left unused. It is subtracted from the number of every
 	// report sent, so summarising neither creates nor hides a gap.
 	Unused  uint64           `json:"unused"`
-	Added   uint64           `json:"added"` // number of the last file added, which may not be removed yet
+	Added   uint64           `json:"added"` // the sequence number of the last report summarised, whose file may still exist
 	Grants  []grantSum       `json:"grants,omitempty"`
 	Sending *statement.Proof `json:"sending,omitzero"` // an unanswered summary, sent before any other report
 }

@@ -155,7 +155,7 @@ func (b baseline) residueOf(found []finding, enforcing bool) hostprivileges.Resi
 
 	var beside []string
 	for _, stem := range b.With {
-		other := b.others[stem] // nil if that grant was reported before the agent restarted
+		other := b.others[stem] // nil if the other grant's changes were reported before the agent restarted
 		if slices.ContainsFunc(found, func(f finding) bool { return !enforcing || other == nil || other.covers(f.Change) }) {
 			beside = append(beside, string(stem.Grant()))
 		}

@@ -92,7 +92,8 @@ func NewAgentDir(dir string, log *slog.Logger, now func() time.Time) (*AgentDir,
 		}
 	}
 	info, err := os.Stat(dir)
-	if err == nil && info.Mode().Perm() != 0o700 { // only if needed: the agent must start on a read-only disk, to end grants
+	// Chmod only if needed, because the agent must be able to start on a read-only disk to end grants.
+	if err == nil && info.Mode().Perm() != 0o700 {
 		err = os.Chmod(dir, 0o700)
 	}
 	if err != nil {
@@ -134,8 +135,8 @@ func (s *AgentDir) PutJSON(v any, parts ...string) error {
 	return nil
 }
 
-// readTime reads a file that holds one time. It returns zero for a missing or damaged file, so the time that it held
-// is lost. After a hung read or a shortage, Load fails instead.
+// readTime reads a file that holds one time. It returns zero for a missing or damaged file. If the read hangs or lacks
+// resources, Load fails, so the time is not silently lost.
 func (s *AgentDir) readTime(name string) statement.Time {
 	data, err := s.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -159,7 +160,7 @@ func (s *AgentDir) HasRef(name string, ref statement.PolicyRef) bool {
 	return err == nil && statement.DecodeStrict(data, &noted) == nil && noted == ref
 }
 
-// ReadNumber reads a file that holds one number; missing is 0.
+// ReadNumber reads a file that holds one number. It returns 0 if the file is missing.
 func (s *AgentDir) ReadNumber(name string) (uint64, error) {
 	data, err := s.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {

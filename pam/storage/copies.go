@@ -20,14 +20,17 @@ import (
 // be lost.
 
 const (
-	reportingFile = "reporting" // the mark on the disk; packaging/lab removes it from copies of running machines
-	copyDirPrefix = "reports-"  // in /run, followed by a hash of the identity
+	// reportingFile exists on disk from the agent's start until it stops with everything saved. packaging/lab removes
+	// it from copies of running machines.
+	reportingFile = "reporting"
+	copyDirPrefix = "reports-" // the prefix of the directory of copies in /run; a hash of the host's identity follows
 	// completeFile exists in copyDir while every unsaved change has a copy there.
 	completeFile = "complete"
 	// lostFile is created in copyDir when an agent finds that changes may be lost, and removed once it has left a gap
 	// in the report numbers.
 	lostFile = "lost"
-	// A copy is named copyPrefix and its path, with copySeparator for each slash. Its first byte is the kind of change.
+	// A copy's file name is copyPrefix plus the original's path, with copySeparator in place of each slash. The first
+	// byte of its content is the kind of change.
 	copyPrefix, copySeparator = "file+", "+"
 	copyWritten, copyRemoved  = 'w', 'r'
 	// minFreeInRun is how many bytes the copies leave free in /run, which grants need.

@@ -24,7 +24,7 @@ type TokenFile struct {
 
 // Enrolment is a verified token file together with the host's own identity.
 type Enrolment struct {
-	Host     broker.Host // has the labels that Chain gives it; see HostUnder
+	Host     broker.Host // this host, with its labels under the policy in Chain
 	Identity crypto.Signer
 
 	Token       statement.Proof
@@ -33,8 +33,8 @@ type Enrolment struct {
 	Secret      ed25519.PrivateKey
 	Chain       policy.Chain
 
-	history policy.Chain        // Chain with the later revisions in HistoryFiles
-	saved   statement.PolicyRef // the newest revision in HistoryFiles; zero if they need repair
+	history policy.Chain        // the policy in Chain, plus the later revisions from HistoryFiles
+	saved   statement.PolicyRef // the newest revision in HistoryFiles; zero if those files need repair
 }
 
 // checkTokenFile verifies a token file: its policy revisions follow each other, an operator in that policy signed the
@@ -88,7 +88,8 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 type savedEnrolment struct {
 	TokenFile
 
-	Policy statement.PolicyRef `json:"policy,omitzero"` // replaces Chain for a long history: a revision in enrolledHistory
+	// Policy is set instead of Chain if the policy history is long. It names a revision in the enrolledHistory file.
+	Policy statement.PolicyRef `json:"policy,omitzero"`
 }
 
 // putEnrolment saves an enrolment and its policy.
@@ -150,7 +151,9 @@ func (s *AgentDir) decodeEnrolment(data []byte, history policy.Chain) (Enrolment
 
 	e, err := checkToken(file.TokenFile, chain)
 	e.history = chain
-	if history.Place(chain.Ref()) == policy.Known { // may be false: older releases leave a stale history when enrolling again
+	// Use the saved history only if it contains the token's revision. Older releases leave a stale history behind when
+	// enrolling again.
+	if history.Place(chain.Ref()) == policy.Known {
 		e.history = history
 	}
 	return e, err
@@ -171,5 +174,5 @@ func (s *AgentDir) CheckMachine(machineID statement.Hash) error {
 	return nil
 }
 
-// ErrNotEnrolled means that the state directory has no enrolment. One that is damaged gives another error.
+// ErrNotEnrolled means that the state directory has no enrolment. A damaged enrolment gives a different error.
 var ErrNotEnrolled = errors.New("this host is not enrolled; run pim-hostd join CODE, or pim-hostd enrol TOKENFILE")

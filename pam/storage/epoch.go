@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Epoch is the newest restore of the brokers that this host knows of. The zero epoch is the time before the first.
+// Epoch is the newest restore of the brokers from a backup that this host knows of. The zero value means no restore.
 type Epoch struct {
 	statement.Restore
 	Proof statement.Proof
@@ -52,8 +52,8 @@ func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	return false
 }
 
-// LoadEpoch reads the last restore that this host accepted. It was verified then. If it cannot be read, nothing
-// starts until a broker has shown it again.
+// LoadEpoch reads the last broker restore that this host verified and accepted. If the file cannot be read, no session
+// starts until a broker has sent the restore again.
 func (s *AgentDir) LoadEpoch() (Epoch, error) {
 	proof, err := s.ReadProof(EpochFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -36,8 +36,8 @@ func (s *AgentDir) HasUnsaved() bool {
 // IsPolicySaved reports whether other programs find the agent's policy on the disk.
 func (s *AgentDir) IsPolicySaved() bool { return len(s.unsaved.below(historyDir+"/")) == 0 }
 
-// maxRefusals is how many refusals Retry tolerates for each kind of change. More than one, so that a single damaged
-// file does not hold up all others.
+// maxRefusals is how many failed writes Retry tolerates for each kind of change. It is above one so that a single
+// damaged file does not hold up all others.
 const maxRefusals = 4
 
 // Retry saves the unsaved changes: first those that take access away, then deletions, which free disk space, and then
@@ -68,7 +68,7 @@ func (s *AgentDir) Retry() {
 		}
 
 		if s.HasUnsaved() {
-			return nil // on a nearly full disk, the reserve would take the space that those files need
+			return nil // Do not refill the reserve yet: on a nearly full disk, the unsaved files need the space.
 		}
 		neededReserve := s.needsReserve.Swap(false)
 		if neededReserve {
@@ -96,7 +96,7 @@ func (s *AgentDir) Statfs() (unix.Statfs_t, error) {
 func (s *AgentDir) MayBeOutOfDate() bool {
 	if s.unsaved.isFirstAgent {
 		err := s.Failure()
-		return err != nil && !errors.Is(err, ErrHung) // a busy disk is slow after every power cut
+		return err != nil && !errors.Is(err, ErrHung) // a timeout proves nothing, because disks are often slow after a power cut
 	}
 	return s.unsaved.mayBeLost
 }

@@ -89,7 +89,7 @@ func (s *AgentDir) loadForgotten(newest statement.Time) Forgotten {
 	var f Forgotten
 	err := s.ReadJSON(&f, ForgottenFile)
 	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrHung) || IsShortage(err) {
-		return f // after a hung read or a shortage, Load fails
+		return f // if the read hung or lacked resources, Load reports the error
 	}
 	f = Forgotten{Anybody: broker.WidestSpan(max(newest, statement.TimeOf(s.now())))}
 	s.log.Error("a state file is damaged; earlier requests that this host has not received yet must be submitted again", "file",

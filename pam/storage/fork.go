@@ -47,7 +47,7 @@ func (s *AgentDir) CheckForks(chain policy.Chain) error {
 // IsConfirmed reports whether root has confirmed this chain up to the given revision. Any other revision with that
 // number is then known to be wrong.
 func (s *AgentDir) IsConfirmed(chain policy.Chain, revision uint64) bool {
-	data, _ := s.Read(keptBranchFile) // without it, nothing is confirmed
+	data, _ := s.Read(keptBranchFile) // without this file, no revision is confirmed
 	var kept statement.PolicyRef
 	return statement.DecodeStrict(data, &kept) == nil && revision <= kept.Revision && chain.Place(kept) == policy.Known
 }

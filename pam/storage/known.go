@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// known caches the disk's content for use while the disk hangs. It holds the names in each directory that was listed,
+// known caches the state directory for use while the disk hangs. It holds the names in each directory that was listed,
 // and the files that a running agent reads repeatedly.
 type known struct {
 	mu      sync.Mutex

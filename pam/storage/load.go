@@ -22,9 +22,11 @@ type Contents struct {
 	CertainTime       statement.Time
 	Forgotten         Forgotten
 	Epoch             Epoch
-	EpochError        error // why the epoch is not known; nothing may start until it is
-	PolicyError       error // a revision is missing, the policy has a fork, or it lacks this host's pool; nothing may start then
-	Removed           error // why nothing may ever start: this host was removed
+	EpochError        error // why the last broker restore could not be read; blocks new sessions
+	// PolicyError blocks new sessions. It is set if a revision is missing, the policy has a fork, or the policy lacks
+	// this host's pool.
+	PolicyError error
+	Removed     error // set if this host was removed, which blocks new sessions permanently
 }
 
 // Load reads the whole state directory. It fails if this host is not enrolled, if its enrolment cannot be read, or if a
@@ -36,7 +38,8 @@ func (s *AgentDir) Load() (Contents, error) {
 	if failed := s.failedRead.Load(); failed != before {
 		return Contents{}, fmt.Errorf("state directory: %w", *failed)
 	}
-	_, _ = s.Read(EnrolledFile) // cache it, so that the host does not enrol again if the disk hangs before it connects
+	// Cache EnrolledFile now, so that the host does not enrol again if the disk hangs before the first connection.
+	_, _ = s.Read(EnrolledFile)
 	return c, err
 }
 
@@ -56,7 +59,7 @@ func (s *AgentDir) load() (Contents, error) {
 		return Contents{}, err
 	}
 	if c.Chain.Ref() != enrolment.saved {
-		_ = s.putHistory(c.Chain) // the next start tries again
+		_ = s.putHistory(c.Chain) // on failure, the agent's next start tries again
 	}
 
 	var outsidePool error

@@ -13,7 +13,8 @@ import (
 // PolicyName is the file name of a policy revision.
 func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revision) }
 
-// PutPolicy writes the newest revision of a verified policy. CheckNewest notes that it is the newest.
+// PutPolicy saves the newest revision of a verified policy. CheckNewest separately records that revision as the newest
+// seen.
 func (s *AgentDir) PutPolicy(chain policy.Chain) error {
 	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
 }
@@ -37,7 +38,8 @@ const enrolledHistory = historyDir + "/enrolled"
 
 func (s *AgentDir) putHistory(chain policy.Chain) error {
 	data := policy.Save(chain)
-	return errors.Join(s.Put(data, HistoryFiles[1]), s.Put(data, HistoryFiles[0])) // the copy goes first, so it is never older
+	// Write the backup copy first, so that it is never older than the main file.
+	return errors.Join(s.Put(data, HistoryFiles[1]), s.Put(data, HistoryFiles[0]))
 }
 
 // loadHistory returns the first intact copy of the history; the zero Chain if there is none.
@@ -51,8 +53,8 @@ func (s *AgentDir) loadHistory() (chain policy.Chain, needsRepair bool) {
 	return policy.Chain{}, true
 }
 
-// loadPolicies adds the revisions that only PolicyDir has to the saved history. It sets aside a revision that does not
-// follow, and all after it: the history ends before the gap.
+// loadPolicies extends the saved history with the newer revisions in PolicyDir. If a revision does not follow from its
+// predecessor, that revision and all later ones are set aside.
 func (s *AgentDir) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 	names, err := s.List(PolicyDir)
 	if err != nil {

@@ -15,7 +15,7 @@ const queuePrefix = "queued-"
 // QueueCopy is a file in /run with reports that are not signed yet, for the next agent. pam/report chooses its content.
 // An empty file means that reports could not be copied. No method touches the disk, and none is safe for concurrent use.
 type QueueCopy struct {
-	path        string // "": no copies are made
+	path        string // empty if copying to /run is disabled
 	isAbandoned bool
 }
 

@@ -92,7 +92,7 @@ func (s *AgentDir) Has(parts ...string) bool {
 
 // List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
 func (s *AgentDir) List(dir string) ([]string, error) {
-	changes := s.unsaved.below(dir + "/") // first, so that a file that Retry saves meanwhile is not missed
+	changes := s.unsaved.below(dir + "/") // get the unsaved changes first, so that a file that Retry saves meanwhile is not missed
 	names, err := s.listDisk(dir)
 	if err != nil && (len(changes) == 0 || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("state directory: %w", err)

@@ -81,7 +81,7 @@ func (s *AgentDir) removeHostFiles(names []string) error {
 
 	var lost []string
 	if s.Has(EnrolledFile) {
-		lost, _ = s.List(ReportDir) // an interrupted call may have removed it
+		lost, _ = s.List(ReportDir) // an interrupted call may have removed the directory
 	}
 	if len(lost) > 0 {
 		unsent := s.Path(fmt.Sprint("unsent-", s.now().UnixNano()))
@@ -104,8 +104,8 @@ func (s *AgentDir) removeHostFiles(names []string) error {
 	return errors.Join(err, atomicfile.SyncDir(s.dir))
 }
 
-// loadRemoval reads why this host was removed; nil when it was not. A removal that cannot be read still counts. One
-// for another identity is set aside: it is from an earlier enrolment of this machine.
+// loadRemoval returns why this host was removed, or nil if it was not. An unreadable removal file still counts as a
+// removal. A removal for another identity is set aside, because it is from an earlier enrolment of this machine.
 func (s *AgentDir) loadRemoval(identity crypto.Signer) error {
 	proof, err := s.ReadProof(RemovalFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -22,7 +22,7 @@ const (
 
 // Reserve reserves disk space for saving the ends of grants, or less if the disk is nearly full.
 func (s *AgentDir) Reserve() {
-	_ = s.write(func() error { s.reserve(); return nil }) // on failure, Retry reserves it later
+	_ = s.write(func() error { s.reserve(); return nil }) // on failure, Retry reserves the space later
 }
 
 // reserve is Reserve for a caller that holds s.writing.

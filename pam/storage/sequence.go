@@ -15,7 +15,7 @@ import (
 // A host numbers its reports, and a number that brokers never see tells them that a report is lost. An agent whose disk
 // may be out of date (see copies.go) skips every number that its predecessor may have used.
 
-// UnknownNumbers is how many numbers a host skips when it does not know which it has used.
+// UnknownNumbers is how many report sequence numbers a host skips when it does not know which it has used.
 const UnknownNumbers = statement.UnknownReports
 
 // unusedFile exists beside the copies in /run while some sequence numbers are reserved but not used. It holds the last
@@ -45,7 +45,8 @@ func (s *AgentDir) BeginReports(runDir string) error {
 	return nil
 }
 
-// resumeNumbers finds the last number that was used, and gives back those that a killed agent had only reserved.
+// resumeNumbers finds the last report sequence number that was used, and frees the numbers that a killed agent had
+// reserved but not used.
 func (s *AgentDir) resumeNumbers() {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
@@ -89,7 +90,7 @@ func dropOtherCopies(runDir, own string) (lost uint64) {
 				lost++
 			}
 		}
-		_ = os.RemoveAll(dir) // at worst the next agent leaves another gap
+		_ = os.RemoveAll(dir) // if this fails, the next agent only leaves a needless gap in the report numbers
 	}
 	return lost
 }
@@ -129,7 +130,7 @@ func (s *AgentDir) NoteUsed() {
 	s.noteUnused(s.reservedNumber)
 }
 
-// SkipSequence leaves out numbers, so that brokers see a gap.
+// SkipSequence skips report sequence numbers, so that brokers see a gap.
 func (s *AgentDir) SkipSequence(numbers uint64) {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
@@ -140,7 +141,7 @@ func (s *AgentDir) SkipSequence(numbers uint64) {
 	s.noteUnused(s.reservedNumber)
 }
 
-// LastSequence returns the number that was used last, or that an earlier process may have used.
+// LastSequence returns the last report sequence number that was used, or that an earlier process may have used.
 func (s *AgentDir) LastSequence() uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()

@@ -28,8 +28,8 @@ const (
 	EndedByRevoke          = EndedHow(broker.EndedByRevoke)
 )
 
-// HowEnded converts a broker's text for how access ended to a known way, because the text appears on terminals, in
-// reports and in the journal. An unknown one still ends the grant, as a revocation.
+// HowEnded maps a broker's text for how a grant ended to a known value, because the text appears on terminals, in
+// reports and in the journal. Unknown text is treated as a revocation, so the grant still ends.
 func HowEnded(how broker.EndedHow) EndedHow {
 	switch how {
 	case broker.EndedByReturn, broker.EndedByRevoke, broker.EndedByWithdraw, broker.EndedByRestore:
@@ -122,8 +122,8 @@ func (s *AgentDir) addTombstones(c Contents) error {
 	return nil
 }
 
-// addSpans gives each tombstone the span of its grant proof, if that is still there. One without any span gets the
-// widest.
+// addSpans sets each tombstone's time span from its grant proof, if the proof still exists. A tombstone with no known
+// span gets the widest possible span.
 func (s *AgentDir) addSpans(c Contents) {
 	for request, t := range c.Tombstones {
 		if d, held := c.Dossiers[broker.StemOf(request)]; held {

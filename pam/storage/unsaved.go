@@ -19,13 +19,13 @@ import (
 
 // unsaved holds the changes that are not on disk yet.
 type unsaved struct {
-	// TakeOver sets these.
-	copyDir      string // in /run; "": no copies are made
+	// TakeOver sets the next four fields.
+	copyDir      string // the directory in /run for copies of the changes; empty disables copying
 	identity     string // the content of the identity file that the changes belong to
 	isFirstAgent bool   // this is the first agent since a boot or a clean stop
-	mayBeLost    bool   // an earlier agent may have had changes that have no copy
+	mayBeLost    bool   // an earlier agent may have had unsaved changes with no copy in /run
 
-	mu       sync.Mutex         // guards the rest, and the copies; never held while waiting for the disk
+	mu       sync.Mutex         // mu guards the fields below and the copies in /run. It is never held while waiting for the disk.
 	changes  map[string]*change // by path in the state directory
 	uncopied map[string]bool
 	refusal  error     // why the disk last refused a change; nil once all are saved
@@ -37,7 +37,7 @@ type unsaved struct {
 type change struct {
 	data          []byte
 	isRemoved     bool
-	mayUseReserve bool // may use the reserved space even if it does not remove access
+	mayUseReserve bool // the write may use the reserved disk space, even if it does not remove access
 }
 
 // removesAccess reports whether a file takes access away. Such files may use the reserved disk space, and are saved
@@ -167,7 +167,7 @@ func (s *AgentDir) save(path string, syncsDir bool) error {
 		err = s.writeFile(path, c.data, syncsDir)
 	}
 	if errors.Is(err, errUnsaved) {
-		return nil // this change depends on another, whose error is the one to report
+		return nil // this change is waiting for another failed change, whose error is reported instead
 	}
 
 	u.mu.Lock()

@@ -20,7 +20,7 @@ type Waiter struct {
 
 	mu      sync.Mutex
 	overdue int       // calls that timed out and are still running
-	since   time.Time // when the first of them began
+	since   time.Time // when the first overdue call began
 }
 
 // Wait returns the result of call, or ErrHung. Because call may outlast Wait, it must not change its caller's variables.

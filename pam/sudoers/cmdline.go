@@ -12,8 +12,9 @@ import (
 
 // Run is what sudo's command line asks for. The caller cannot change the command line of a setuid program.
 type Run struct {
-	As    statement.Account // a guess until open_session: sudoers may have another runas_default
-	Words []string          // nil: sudo chooses the program, as for -i and -s
+	// As is the target account. It is a guess until open_session, because sudoers may set another runas_default.
+	As    statement.Account
+	Words []string // the command and its arguments; nil if sudo chooses the program, as for -i and -s
 }
 
 // ParseCmdline reads sudo's /proc/PID/cmdline. It knows the common short options, and returns false for all else.
@@ -46,7 +47,7 @@ func ParseCmdline(cmdline string) (Run, bool) {
 	if len(words) > 0 && words[0] == "--" {
 		words = words[1:]
 	}
-	if len(words) > 0 && strings.Contains(words[0], "=") { // more options may follow a variable
+	if len(words) > 0 && strings.Contains(words[0], "=") { // give up at VAR=value, because more options may follow it
 		return Run{}, false
 	}
 	if !shell && len(words) > 0 {

@@ -16,7 +16,7 @@ type File struct {
 
 // Defaults is one line of Defaults.
 type Defaults struct {
-	Binding []Item `json:"Binding"` // whom or what they apply to; empty: everybody
+	Binding []Item `json:"Binding"` // whom or what the settings apply to; empty means everybody
 	Options []Item `json:"Options"`
 }
 

@@ -74,7 +74,8 @@ func (t Tools) isOthersIOLog(d Defaults) bool {
 	})
 }
 
-// FormerLog is where releases up to 0.3.0 had sudo log. The rules of grants name it until a newer agent rewrites them.
+// FormerLog is the path of sudo's log in releases up to 0.3.0. Grants' sudoers files still use it until a newer agent
+// rewrites them.
 const FormerLog = "/var/lib/pim-ssh/host/sudo.json"
 
 // logDefaults makes sudo log what an account runs under a grant to the file path, in addition to syslog.

@@ -20,14 +20,14 @@ type Tools struct {
 	Sudo       string // may be empty
 	Visudo     string
 	Cvtsudoers string
-	Sudoers    string // the first file that sudo reads; needed with Log
+	Sudoers    string // the main sudoers file; required if Log is set
 	Log        string // sudo's log of runs under grants, in /run so that no disk delays it; empty for none
 
 	// TerminalLog is the directory in which sudo logs terminal output under a recorded grant, for the program Recorder
 	// to consume. Probe clears it if this sudo cannot do that, an administrator has configured an I/O log, or Recorder
 	// is missing.
 	TerminalLog, Recorder string
-	LogsPipes             bool // set by Probe: this sudo cannot leave pipes out of that log
+	LogsPipes             bool // set by Probe if this sudo cannot leave pipes out of the terminal log
 
 	// Basic is set by Probe for a sudo like sudo-rs. Its rules have no NOTAFTER, cvtsudoers is not its parser, and no
 	// setting makes it ask PAM for sudoedit.
@@ -80,9 +80,9 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 	return t, nil
 }
 
-// ofSudo returns the version of tool that belongs to the target of Sudo, if Sudo is a symlink. That is the tool with
-// the target's extension, as for sudo.ws, or else the tool in the target's directory. Whoever switched sudo's link may
-// not have switched the tool's.
+// ofSudo returns the build of a tool, such as visudo, that matches the installed sudo. If t.Sudo is a symlink, it picks
+// the tool with the same extension as the link's target (as for sudo.ws), or else the tool in the target's directory.
+// Whoever switched sudo's link may not have switched the tool's link.
 func (t Tools) ofSudo(tool string) string {
 	target, err := filepath.EvalSymlinks(t.Sudo)
 	if err != nil || t.Sudo == "" || target == t.Sudo {
@@ -113,7 +113,7 @@ func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 	})
 }
 
-// lacksDefaults reports whether sudoers can be read and has no Defaults line for which fits is true.
+// lacksDefaults reports whether sudoers can be read and has no Defaults line that matches the predicate.
 func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (bool, error) {
 	out, err := system.Runner{Timeout: toolTimeout}.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json",
 		"-s", "aliases,privileges", t.Sudoers)
@@ -135,7 +135,7 @@ func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error
 		if !t.Basic || name.IsPlain() {
 			continue
 		}
-		// The x keeps a name in capitals from being an alias.
+		// Prefix the name with "x", so that an upper-case name is not read as a sudoers alias.
 		known, err := t.understands(ctx, "x"+strings.ReplaceAll(string(name), `\`, `\\`)+" ALL=(root) ALL\n")
 		if err != nil {
 			return err

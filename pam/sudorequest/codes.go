@@ -24,13 +24,13 @@ type codes struct {
 
 type openCode struct {
 	code  statement.AskCode
-	until time.Duration // boottime
+	until time.Duration // boottime at which the code expires
 }
 
 const (
 	maxOpenPerUID = 3
 	maxOpen       = 32 // the most that the brokers hold for one host
-	maxPerHour    = 10 // for one account
+	maxPerHour    = 10 // the most codes that one account can get per hour
 )
 
 // codeFor returns the code of a request and how long it is valid. For a new request it makes one and reports it to the

@@ -289,7 +289,7 @@ func (c Cgroup) Signal(pids []int, signals ...unix.Signal) {
 
 func sendAll(pidfd int, signals []unix.Signal) {
 	for _, s := range signals {
-		_ = unix.PidfdSendSignal(pidfd, s, nil, 0) // the process may have exited; Kill counts those that live
+		_ = unix.PidfdSendSignal(pidfd, s, nil, 0) // the process may have exited; Kill checks for survivors
 	}
 }
 

@@ -16,9 +16,10 @@ var ErrNameServiceHangs = errors.New("the name service does not answer: check ss
 const (
 	// maxLookups limits concurrent calls into libc. Each occupies a thread and cannot be cancelled.
 	maxLookups = 8
-	// maxNames bounds the names that wait for a call, and those whose last answer is remembered.
+	// maxNames limits both the pending lookups and the cached answers.
 	maxNames = 16384
-	// briefWait is the wait for a name whose uid is remembered, and for any name while the name service hangs.
+	// briefWait is the short lookup timeout. It applies if the account's uid is cached, or if the name service is
+	// hanging.
 	briefWait = 100 * time.Millisecond
 )
 

@@ -22,7 +22,7 @@ func (k *KernelFiles) Read(path string) string {
 
 	file := k.open[path]
 	if file == nil {
-		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0) // os.Open would add it to Go's poller
+		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0) // os.Open would add the file to Go's poller
 		if err != nil {
 			return ""
 		}

@@ -12,8 +12,9 @@ import (
 
 // Process identifies a process: the kernel reuses pids, but not with the same start time.
 type Process struct {
-	PID   int    `json:"pid"`
-	Start uint64 `json:"start"` // clock ticks after boot, /proc/PID/stat field 22; 0 when it was not seen in time
+	PID int `json:"pid"`
+	// Start is the start time in clock ticks after boot (field 22 of /proc/PID/stat), or 0 if it was not read in time.
+	Start uint64 `json:"start"`
 }
 
 // Peer is the process at the other end of a socket, as the kernel describes it. Access decisions use this, and never

@@ -14,11 +14,11 @@ type Session struct {
 	N      uint64        `json:"n"`
 	Stem   broker.Stem   `json:"stem"`
 	Grants []broker.Stem `json:"grants"`
-	// Process is the sshd or sudo that requested the session. Its Start is 0 if its exit is detected by its connection
-	// closing.
+	// Process is the sshd or sudo that requested the session. Process.Start is 0 if the agent detects the exit by the
+	// closing of the process's connection.
 	Process Process           `json:"process"`
 	Service string            `json:"service"`
-	Account statement.Account `json:"account,omitzero"` // logged in as, or run as; "" while the session is pending
+	Account statement.Account `json:"account,omitzero"` // the login account or sudo's target account; "" while the session is pending
 	Opened  statement.Time    `json:"opened"`
 	Caller  statement.Account `json:"caller,omitzero"` // sudo only: the account that ran sudo
 	// Asked is the wall time in nanoseconds at which sudo requested the session.
@@ -26,8 +26,8 @@ type Session struct {
 	// Cmdline is sudo's command line from /proc. The caller chose it, and it is unverified.
 	Cmdline string `json:"-"`
 
-	Record     policy.Record `json:"record,omitzero"`     // whether it should have a recording
-	Unrecorded string        `json:"unrecorded,omitzero"` // why no recorder runs despite Record; "" if one should
+	Record     policy.Record `json:"record,omitzero"`     // whether the session should be recorded
+	Unrecorded string        `json:"unrecorded,omitzero"` // why a session that should be recorded has no recorder; otherwise ""
 
 	// Connected means that the connection that started the session is still open and may report more. The session is
 	// not removed until it closes.
@@ -35,8 +35,8 @@ type Session struct {
 	Closed    bool `json:"-"` // PAM has closed the session, but background processes may still run
 }
 
-// AllowedBy returns the grant that allowed the login or the sudo run. The session is reported and recorded under it. Its
-// other Grants gave the groups, or the login in which sudo runs.
+// AllowedBy returns the grant that allowed the login or sudo run, under which the session is reported and recorded. The
+// other elements of s.Grants gave the session's Unix groups, or the login in which sudo runs.
 func (s Session) AllowedBy() broker.Stem {
 	if len(s.Grants) == 0 {
 		return s.Stem

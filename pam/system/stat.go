@@ -50,7 +50,7 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	var errs [4]error
 	s.Parent, errs[0] = strconv.Atoi(fields[4-state])
 	s.Session, errs[1] = strconv.Atoi(fields[6-state])
-	device, err := strconv.ParseInt(fields[7-state], 10, 64) // the kernel prints it as a signed number
+	device, err := strconv.ParseInt(fields[7-state], 10, 64) // the kernel prints the device as a signed number
 	s.Terminal = uint32(device)
 	errs[2] = err
 	s.Start, errs[3] = strconv.ParseUint(fields[22-state], 10, 64)

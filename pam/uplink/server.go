@@ -186,7 +186,7 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 		return done(root, shown.Policies, err)
 	case link.OpUnverifiedPolicies:
 		brokers.UnverifiedPolicies(ctx, revision, func(shown api.Policies) {
-			_ = send(root, link.KindItem, shown.Policies) // if this fails, the call of done below fails too
+			_ = send(root, link.KindItem, shown.Policies) // if this fails, sending the final result below fails too
 		})
 		return done(root, struct{}{}, nil)
 	case link.OpMail:
@@ -237,7 +237,7 @@ func carryKeyPipe(ctx context.Context, conn net.Conn, brokers *api.Client, issue
 	if err := done(conn, struct{}{}, nil); err != nil {
 		return err
 	}
-	go func() { // it ends when Serve closes conn
+	go func() { // this goroutine ends when Serve closes conn
 		defer pipe.Close()
 		_, _ = io.Copy(pipe, conn) // TLS detects a truncated connection
 	}()

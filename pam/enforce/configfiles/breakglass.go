@@ -31,7 +31,7 @@ func (p Plan) CustodianSettings() []Setting {
 		{"AuthenticationMethods", strings.TrimSuffix(strings.Repeat("publickey,", p.Breakglass.Needed), ",")},
 		{"AuthorizedKeysFile", CustodianKeysFile},
 		{"AuthorizedPrincipalsFile", "none"},
-		{"AuthorizedPrincipalsCommand", "none"}, // OpenSSH 8.7 to 9.3 ignore it after AuthorizedKeysCommand
+		{"AuthorizedPrincipalsCommand", "none"}, // OpenSSH 8.7 to 9.3 ignore this keyword if it comes after AuthorizedKeysCommand.
 		{"AuthorizedKeysCommand", "none"},
 		{"TrustedUserCAKeys", "none"},
 		// An unreadable revocation list would refuse every key. "none" cannot be used, because inside a Match block

@@ -35,7 +35,7 @@ func Debian() Platform {
 			CronService:    "cron",
 			Tool:           "pam-auth-update",
 			Enable:         []string{"--package", "--enable"},
-			Disable:        []string{"--package", "--remove"}, // --disable came with Debian 12
+			Disable:        []string{"--package", "--remove"}, // the --disable flag exists only since Debian 12
 			Env:            []string{"DEBIAN_FRONTEND=noninteractive"},
 			StateDirs:      []string{"/var/lib/pam", "/var/cache/debconf"},
 			ProfileDir:     "/usr/share/pam-configs",

@@ -16,7 +16,7 @@ type Exempt struct {
 	Commands []policy.Command // exact commands; never ALL
 	Patterns []policy.Pattern
 
-	KeepsSudoers bool // instead of commands: the host's own sudo rules continue to apply to the account
+	KeepsSudoers bool // KeepsSudoers keeps the host's own sudo rules in effect for the account. It is used instead of Commands.
 }
 
 // CheckCommands refuses an exemption for no command or for ALL.

@@ -19,9 +19,10 @@ const (
 
 // ListedKeys says which users' own accounts accept only the keys that the policy lists.
 type ListedKeys struct {
-	Keys      map[statement.Account][]statement.Key // an account with no keys needs a grant to log in
-	Directory bool                                  // also covers all accounts outside /etc/passwd, with no keys
-	Except    []statement.Account                   // accounts that are not restricted
+	Keys map[statement.Account][]statement.Key // an account with no keys needs a grant to log in
+	// Directory also restricts all accounts outside /etc/passwd, which have no listed keys.
+	Directory bool
+	Except    []statement.Account // accounts that are not restricted
 }
 
 // ForChain is like For, but adds what only earlier revisions know: the accounts of users who have left, and former CA
@@ -42,14 +43,14 @@ func ForChain(platform Platform, chain policy.Chain, name statement.HostName, la
 		p.ListedKeys.Keys[account] = nil
 	}
 	for person := range maps.Values(doc.People) {
-		if person.Account != "" { // a blocker has no account
+		if person.Account != "" { // a user who only has the blocker duty has no account
 			p.ListedKeys.Keys[person.Account] = person.Keys
 		}
 	}
 	return p
 }
 
-// NoKeys is the file in OwnKeysDir of an account that takes no key.
+// NoKeys is the content of an account's file in OwnKeysDir if the account accepts no key.
 const NoKeys = header
 
 // WithMadeAccounts removes the listed keys of accounts that the host created for grants. The PAM module would refuse

@@ -16,7 +16,7 @@ const (
 	EnforcingDir = "/var/lib/pim-ssh/enforcing"
 	// ConsoleRefused is the name in EnforcingDir that makes the module refuse root at the machine's own console.
 	ConsoleRefused = ".console-refused"
-	// keepsSudoers, followed by an account, is the name in EnforcingDir that lets sudo ask that account for a password.
+	// keepsSudoers plus an account name is a marker file in EnforcingDir. It lets sudo ask that account for a password.
 	keepsSudoers = ".keeps-sudoers-"
 )
 

@@ -17,8 +17,8 @@ var modulePhases = []string{"account", "session"}
 
 func moduleLine(phase string) string { return phase + "\trequired\tpam_pim.so\n" }
 
-// WithModuleLines returns a shared stack that calls our module first in each of its account and session phases. With
-// inside it also has InsideLine before each pam_systemd.
+// WithModuleLines edits a shared stack so that its account and session phases call our module first. If the inside
+// argument is true, it also adds InsideLine before each pam_systemd line.
 func WithModuleLines(text string, inside bool) string {
 	s := parsePAMFile(WithoutModuleLines(text))
 	for _, phase := range modulePhases {
@@ -100,8 +100,9 @@ func WithoutLines(text string, ours ...string) string {
 	return s.String()
 }
 
-// CallsModule reports whether a shared stack calls our module once in each of its account and session phases, where no
-// other line can keep it from running. With inside, InsideLine must also follow it before each pam_systemd.
+// CallsModule reports whether a shared stack calls our module once in each of its account and session phases, at a
+// position that no other line can skip. If the inside argument is true, InsideLine must also come after that call and
+// before each pam_systemd line.
 func (p PAM) CallsModule(text string, inside bool) bool {
 	s := parsePAMFile(text)
 	for _, phase := range modulePhases {
@@ -165,7 +166,8 @@ func (l pamLine) phase() string {
 	return strings.ToLower(strings.TrimPrefix(first, "-"))
 }
 
-// includes reports whether the line stands for an unknown number of lines of a phase. A substack counts as one.
+// includes reports whether the line includes another file's lines in the given phase. A substack is not an include,
+// because jumps count it as one line.
 func (l pamLine) includes(phase string) bool {
 	return l.phase() == "@include" || strings.HasPrefix(strings.ToLower(strings.TrimPrefix(l.rule(), "-")), phase+" include ")
 }
@@ -199,7 +201,7 @@ func (s pamFile) startOf(phase string) int {
 	return i
 }
 
-// insert adds a line. A jump that landed on the line at this place lands on the new one.
+// insert adds a line at the given index. A PAM jump that targeted the old line at that index now targets the new line.
 func (s pamFile) insert(at int, line string) pamFile {
 	s.recount(at, pamLine(line).phase(), +1)
 	return slices.Insert(s, at, pamLine(line))
@@ -221,7 +223,7 @@ func (s pamFile) recount(at int, phase string, by int) {
 		}
 		control := controlPattern.FindString(string(s[i]))
 		s[i] = pamLine(jumpPattern.ReplaceAllStringFunc(control, func(jump string) string {
-			if n, _ := strconv.Atoi(jump[1:]); min(n, n+by) > between { // the pattern has digits only
+			if n, _ := strconv.Atoi(jump[1:]); min(n, n+by) > between { // cannot fail: jumpPattern matches only digits after the "="
 				return "=" + strconv.Itoa(n+by)
 			}
 			return jump

@@ -18,11 +18,11 @@ type Plan struct {
 	People    []statement.Account // the own accounts of the policy's users: sorted, unique
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
 	AllCAs    []statement.Key     // the CA keys of all revisions: sorted, unique
-	Permit    []policy.Permission // what any role here permits
+	Permit    []policy.Permission // the SSH features that any role on this host permits
 
 	GrantKeys  statement.KeyType  // the type of key that clients generate for grants
 	Console    policy.ConsoleMode // whether root's password opens the console
-	Breakglass *policy.Breakglass // nil: no custodians
+	Breakglass *policy.Breakglass // nil if the policy has no break-glass custodians
 
 	PeoplesKeys  []statement.Key // the keys of all users in the policy, unsorted
 	HasDirectory bool            // SSO users whose accounts are not in People may also hold grants
@@ -40,8 +40,9 @@ type Plan struct {
 	OwnMaxAuthTries bool // the administrator has set MaxAuthTries, so we keep it
 	OwnLogLevel     bool // the administrator's LogLevel is more verbose than ours, so we keep it
 
-	OwnCertificates string // where the administrator has set up certificates for sshd; "": nowhere
-	OwnAuthMethods  bool   // the administrator has set AuthenticationMethods, so we keep it
+	// OwnCertificates says where the administrator has configured certificates for sshd. It is empty if there are none.
+	OwnCertificates string
+	OwnAuthMethods  bool // the administrator has set AuthenticationMethods, so we keep it
 
 	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
 }
@@ -66,7 +67,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 	}
 
 	for person := range maps.Values(doc.People) {
-		if person.Account != "" { // a blocker has no account
+		if person.Account != "" { // a user who only has the blocker duty has no account
 			p.People = append(p.People, person.Account)
 		}
 		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)

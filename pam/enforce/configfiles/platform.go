@@ -10,7 +10,9 @@ type Platform struct {
 	NSSSystemd string   // a pattern for the library that reads /run/userdb
 	Settings   []string // patterns for further files that decide what sshd and PAM do
 	CronDir    string   // the crontabs of accounts
-	CronForAll bool     // crontab admits everybody if there is neither cron.allow nor cron.deny; otherwise only root
+	// CronForAll says who may use crontab if neither cron.allow nor cron.deny exists: everybody if true, otherwise only
+	// root.
+	CronForAll bool
 	Programs   Programs
 	PAM        PAM
 	SSH        SSH
@@ -45,7 +47,7 @@ type PAM struct {
 	StateDirs       []string // where Tool writes, besides /etc
 	ProfileDir      string
 	ObserveProfile  string // the profile that calls our module
-	EnforceProfile  string // keeps pam_systemd from moving a session out of its grant's unit
+	EnforceProfile  string // the profile that keeps pam_systemd from moving a session out of its grant's unit
 }
 
 // SharedStack returns the shared stack that login services include in the account or session phase.
@@ -71,7 +73,7 @@ func (p PAM) IncludeLine(service, phase string) string {
 type SSH struct {
 	Program        string
 	SessionProgram string // exists since OpenSSH 9.8
-	PrivsepDir     string // sshd needs it even for -T, and systemd removes it with Service
+	PrivsepDir     string // sshd needs this directory even for sshd -T. systemd removes it when the service stops.
 
 	Service, Socket, ConnectionService string // the names of sshd's systemd units
 }
@@ -87,8 +89,9 @@ type Packages struct {
 	InstallCommand, ReinstallCommand, RemoveCommand string   // shown in hints, followed by a package name
 	Verify                                          []string // the command that lists altered files, with the path last on each line
 	FileLists                                       string   // a pattern for the files that list what packages installed
-	ListFiles                                       []string // without FileLists, the command that prints packages, files and digests
-	HookDirs                                        []string // directories where hooks that run as root can be added
+	// ListFiles is the command that prints packages, files and digests. It is used if FileLists is empty.
+	ListFiles []string
+	HookDirs  []string // directories where hooks that run as root can be added
 
 	Host, SSHD, Sudo, NSSSystemd, Libc, TimeSync string
 }

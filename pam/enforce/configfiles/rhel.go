@@ -21,7 +21,7 @@ func RHEL() Platform {
 		VendorDir:           "/usr/lib/pam.d",
 		AccountStack:        "password-auth",
 		SessionStack:        "password-auth",
-		NoninteractiveStack: "system-auth", // it calls pam_systemd too
+		NoninteractiveStack: "system-auth", // system-auth calls pam_systemd too
 		Generated:           []string{"system-auth", "password-auth", "fingerprint-auth", "smartcard-auth", "switchable-auth"},
 		CronService:         "crond",
 		Tool:                Authselect,

@@ -29,7 +29,7 @@ const (
 func (p Plan) Sudoers() string {
 	var b strings.Builder
 	b.WriteString(header)
-	denied := []string{"ALL", "!#0"} // without an alias, because an earlier file could define one of that name
+	denied := []string{"ALL", "!#0"} // Do not use a User_Alias, because an earlier sudoers file could define the same name.
 	for _, account := range p.KeepSudoers() {
 		denied = append(denied, "!"+account.Sudoers())
 	}
@@ -55,7 +55,7 @@ func (p Plan) Sudoers() string {
 		}
 	}
 
-	for _, scope := range []string{"", "!ALL"} { // settings for commands override settings for all
+	for _, scope := range []string{"", "!ALL"} { // per-command Defaults override global Defaults, so set both
 		b.WriteString(p.defaults(scope, pamPhaseSettings) + p.defaults(scope, pamServiceSettings))
 	}
 	return b.String() + p.custodiansRule()

@@ -10,13 +10,15 @@ const MaxAnswer = 1024
 
 // Answer is the agent's verdict. The zero value denies.
 type Answer struct {
-	Allow     bool
-	Seconds   uint32 // time left in the window; 0 on a denial, or 1 if Principals should be retried
+	Allow bool
+	// Seconds is the time left in the grant's window. On a denial it is 0, or 1 to make the caller retry a Principals
+	// question.
+	Seconds   uint32
 	Principal string // "pim-g-<stem>" in an answer to Principals, otherwise ""
 	// Session is set in an answer to Account if the agent moved the calling process. It names the new cgroup,
 	// "pim-g-<stem>.service/s-<N>".
 	Session string
-	RunAs   string // with Session, the space-separated accounts that commands may run as
+	RunAs   string // the space-separated accounts that commands may run as; set only if Session is set
 	Text    string // one line for the user, "" for none; the module does not print control characters
 	// Record is "true" or "required" if an allowed session is to be recorded. The field comes last and is omitted when
 	// empty, so a module that cannot record refuses exactly those answers.

@@ -56,7 +56,7 @@ type Principals struct {
 	Account     string // login name
 	KeyType     string // "ssh-ed25519-cert-v01@openssh.com"
 	Certificate string // base64 of the whole certificate
-	CA          string // base64 of the key that signed it
+	CA          string // base64 of the CA key that signed the certificate
 }
 
 // Status asks for the agent's state. Only pim-hostd doctor sends it. The answer is a denial, as it allows nothing, with
@@ -70,10 +70,10 @@ type Ask struct {
 	User    string // the caller's account; the agent compares it with the kernel's credentials
 	As      string // the account that the command runs as
 	Command string // a path and its arguments, in one line: see CommandLine
-	Role    string // "": any role that fits
-	For     string // seconds, in decimal; "": as long as the role's default
+	Role    string // the role to request; empty means any role that fits
+	For     string // the duration in decimal seconds; empty means the role's default
 	Why     string // the reason, "" for none
-	Code    string // the code of the previous answer, so that waiting makes no new code
+	Code    string // the confirmation code from the previous answer, so that polling does not create a new code
 }
 
 func (*Account) kind() byte    { return 'A' }

@@ -24,7 +24,7 @@ type Reader struct {
 	files   map[string]*os.File
 	timing  *bufio.Reader
 	partial []byte // the start of a line that sudo has not finished
-	entry   Entry  // the current timing line; its Bytes counts what Next has yet to return
+	entry   Entry  // the current timing line; entry.Bytes is how much Next has yet to return
 	at      time.Duration
 }
 

@@ -23,8 +23,8 @@ type budget struct {
 
 	held     []recording.Event
 	heldCost int
-	dropped  recording.Gap   // accounts for the events dropped from held
-	resize   recording.Event // the last resize event dropped from held
+	dropped  recording.Gap   // the gap that stands for events dropped from b.held
+	resize   recording.Event // the last resize event dropped from b.held
 }
 
 func cost(e recording.Event) int { return eventHead + len(e.Data) }
@@ -40,8 +40,8 @@ func (b *budget) take(now time.Duration, bytes int) bool {
 	return true
 }
 
-// hold keeps an event for later. If too much is held, it drops the oldest events and notes why as the reason for the
-// gap.
+// hold keeps an event to send later. If too much is held, it drops the oldest events and records a gap with the given
+// reason.
 func (b *budget) hold(e recording.Event, why string) {
 	b.held = append(b.held, e)
 	b.heldCost = b.heldCost + cost(e)

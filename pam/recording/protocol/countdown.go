@@ -9,7 +9,7 @@ import (
 // was frozen too, and has not been slow.
 type countdown struct{ stopped atomic.Bool }
 
-// countdownSteps is the number of steps of a countdown. A freeze of any length counts as one.
+// countdownSteps is the number of steps in a countdown. However long the machine is frozen, only one step elapses.
 const countdownSteps = 10
 
 func startCountdown(limit time.Duration, expire func()) *countdown {

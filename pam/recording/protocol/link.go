@@ -137,8 +137,8 @@ func (s *Sender) acknowledge(conn net.Conn, have uint64) {
 	s.changed.Broadcast()
 }
 
-// write sends events for as long as conn is the current connection. After an error it leaves the connection to its
-// reader, which may still find the agent's reason there.
+// write sends events for as long as conn is the current connection. After an error it leaves the connection open,
+// because the reading goroutine may still receive the agent's reason for stopping.
 func (s *Sender) write(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

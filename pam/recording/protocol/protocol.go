@@ -19,8 +19,10 @@ const (
 // Control messages, which are not part of the recording. Each comment describes the message's Data.
 const (
 	kindHello recording.Kind = 'H' // a Hello, as JSON
-	kindHave  recording.Kind = 'A' // the agent's event count, a big-endian uint64; the first also accepts the recording
-	kindStop  recording.Kind = 'S' // why the agent does not take the recording, as text
+	// kindHave carries the number of events that the agent has, as a big-endian uint64. The first such message also
+	// accepts the recording.
+	kindHave recording.Kind = 'A'
+	kindStop recording.Kind = 'S' // why the agent does not take the recording, as text
 
 	// A login's launcher sends this instead of a Hello, and waits until the connection is closed
 	// (pam/recording/recorder/launch.c).
@@ -33,8 +35,8 @@ const version = 1
 type Hello struct {
 	V     int                   `json:"v"`
 	ID    statement.RecordingID `json:"id"`    // random, and the same on each connection of one recorder
-	Sudo  bool                  `json:"sudo"`  // false: a login
+	Sudo  bool                  `json:"sudo"`  // true for a sudo run, false for a login
 	Age   int64                 `json:"age"`   // milliseconds since the recording began, the origin of event times
-	Begin recording.Begin       `json:"begin"` // it is not sent as an event, and not counted as one
+	Begin recording.Begin       `json:"begin"` // the command and terminal; not sent or counted as an event
 	Acked uint64                `json:"acked"` // number of events acknowledged, which the recorder has discarded
 }

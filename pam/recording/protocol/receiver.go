@@ -73,9 +73,9 @@ func (r *Receiver) Next() (recording.Event, error) {
 	return recording.Event{}, fmt.Errorf("the recorder sent an event of unexpected kind %q", byte(e.Kind))
 }
 
-// Ack acknowledges the first have events, counted over all connections. A required recording fails if an event goes
-// unacknowledged for 30 s, and its recorder exits only once its End is acknowledged. Other recorders may have exited
-// already, so keep reading if Ack fails.
+// Ack tells the recorder how many events the agent has, counted over all connections. A required recording fails if an
+// event goes unacknowledged for 30 s, and its recorder exits only once the End event is acknowledged. Other recorders
+// may have exited already, so keep reading if Ack fails.
 func (r *Receiver) Ack(have uint64) error {
 	return r.send(kindHave, binary.BigEndian.AppendUint64(nil, have))
 }

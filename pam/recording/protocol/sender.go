@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxChunk   = 16 << 10 // bytes in one event, far below what a budget holds back
+	maxChunk   = 16 << 10 // the maximum bytes per event, far less than the rate limiter can hold back
 	maxCommand = 8 << 10  // bytes of a command in a Hello; JSON escaping can make it six times longer
 	queueExtra = 64       // memory overhead of a queued event, in bytes
 
@@ -46,15 +46,15 @@ type Sender struct {
 	changed   *sync.Cond
 	queue     [][]byte // the encoded events that are not acknowledged
 	queueSize int
-	acked     uint64 // how many events came before the queue
-	sent      uint64 // events that the agent has or can read from this connection
+	acked     uint64 // the number of events acknowledged and removed from the queue
+	sent      uint64 // the number of events that the agent has stored or can read from this connection
 	newest    time.Duration
 	input     budget
 	output    budget
 	link      linkState
-	conn      net.Conn   // nil unless events are written to it
+	conn      net.Conn   // the connection that events are being written to, or nil
 	watchdog  *countdown // runs while a required recording waits for the agent
-	ended     bool       // the End is queued
+	ended     bool       // the End event has been queued
 	closed    bool
 	err       error
 }
@@ -112,7 +112,7 @@ func (s *Sender) AddAll(kind recording.Kind, data []byte) {
 		}
 		if e := (recording.Event{Kind: kind, At: time.Since(s.began), Data: chunk}); s.err == nil {
 			s.enqueue(e)
-		} else { // the command may print for some seconds more
+		} else { // The recording has failed, but the command may keep printing for a few seconds.
 			s.add(e)
 		}
 	}
@@ -135,8 +135,8 @@ func (s *Sender) Err() error {
 	return s.err
 }
 
-// Close ends the recording. It waits until the agent has all of it: a required one until it fails, any other for a
-// moment.
+// Close ends the recording and waits for the agent to receive all events. A required recording waits until it succeeds
+// or fails. An optional recording waits only briefly.
 func (s *Sender) Close(end recording.End) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,7 +7,7 @@ import "golang.org/x/sys/unix"
 const (
 	stdin   = 0
 	stdout  = 1
-	discard = 2  // /dev/null; the session's standard error is stderr
+	discard = 2  // descriptor 2 is /dev/null here; use stderr for the session's standard error
 	none    = -1 // poll ignores a negative descriptor
 )
 

@@ -87,8 +87,8 @@ func (l *login) expand() (transfer, error) {
 	return t, nil
 }
 
-// ask runs a program without input, and returns what it writes to descriptor 3. Its output is recorded, and passed on
-// as errors. It does not wait for the program's background children.
+// ask runs a program without input, and returns what it writes to descriptor 3. The program's other output is recorded
+// and forwarded to standard error. ask does not wait for background children.
 func (l *login) ask(p program) (string, error) {
 	null, errNull := openNull()
 	out, errOut := newPipe()
@@ -118,7 +118,7 @@ func (l *login) ask(p program) (string, error) {
 	}
 
 	poll(int(exited), unix.POLLIN, -1)
-	const most = 8 << 20 // more than the kernel takes as arguments
+	const most = 8 << 20 // larger than the kernel's limit on argument size
 	words, err := io.ReadAll(io.NewSectionReader(answer, 0, most))
 	return string(words), err
 }

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// greet shows the message of the day, which sshd leaves out before a forced command, and says that the session is
-// recorded. ~/.hushlogin silences only the first.
+// greet prints the message of the day, which sshd omits before a forced command, and a notice that the session is
+// recorded. ~/.hushlogin suppresses only the message of the day.
 func greet() {
 	if _, err := os.Stat(filepath.Join(os.Getenv("HOME"), ".hushlogin")); err != nil {
 		for _, path := range []string{"/run/motd.dynamic", "/etc/motd"} {

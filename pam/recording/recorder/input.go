@@ -19,9 +19,9 @@ type input struct {
 	skip   func(n int)               // consumes n bytes of standard input
 	record func([]byte)
 
-	// mu is held while offered or the pipe's content change, so that settle sees both agree.
+	// mu is held while in.offered or the pipe's content changes, so that the settle method sees a consistent state.
 	mu      sync.Mutex
-	offered []byte // written to the pipe, and neither taken nor recorded yet
+	offered []byte // bytes written to the pipe, but not yet consumed from standard input or recorded
 }
 
 // newInput returns the input for a standard input of that type, and the descriptor from which the command reads it.
@@ -93,7 +93,7 @@ func (in *input) copy() error {
 	}
 }
 
-// offer returns when the command has read all of data, or never will.
+// offer writes data to the command's pipe. It returns once the command has read all of it, or can no longer read.
 func (in *input) offer(data []byte) error {
 	in.mu.Lock()
 	err := writeAll(in.to, data)

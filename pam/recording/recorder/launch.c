@@ -208,7 +208,8 @@ static _Noreturn void follow(int states, const struct termios *modes)
 
 	handle_forwarded(forward);
 	while (read(states, last, sizeof last) > 0) {
-		if (last[0] == PIM_STARTED && has_streams) { /* our copies would hide end of file from the client */
+		/* Close our copies of stdin and stdout, which would hide end of file from the client. */
+		if (last[0] == PIM_STARTED && has_streams) {
 			close(STDIN_FILENO);
 			close(STDOUT_FILENO);
 			has_streams = false;
@@ -254,7 +255,7 @@ static void fork_recorder(void)
 		close(states[1]);
 		follow(states[0], has_terminal ? &modes : NULL);
 	}
-	close(states[0]); /* this is the lower descriptor, so states[1] cannot be PIM_STARTER */
+	close(states[0]); /* states[0] is the lower descriptor, so states[1] cannot be PIM_STARTER */
 	if (dup3(states[1], PIM_STARTER, O_CLOEXEC) < 0)
 		_exit(PIM_EXIT_FAILED);
 	close(states[1]);

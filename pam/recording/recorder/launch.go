@@ -93,7 +93,7 @@ func reserveThreads(required bool) {
 			runtime.LockOSThread()
 			started.Done()
 			started.Wait()
-			if i < processors+waiting { // a thread that is still locked ends with its goroutine
+			if i < processors+waiting { // Leave the extra threads locked, so that they exit with their goroutines.
 				runtime.UnlockOSThread()
 			}
 		})

@@ -15,8 +15,8 @@ enum pim_state {
 	PIM_NOT_STARTED, /* the command has not run */
 	PIM_STARTING,    /* the command may have started */
 	PIM_STARTED,     /* the command has started, so the launcher can close standard input and output */
-	PIM_EXITED,      /* the session ends with the exit code in the number */
-	PIM_SIGNALLED,   /* the session ends by the signal in the number */
+	PIM_EXITED,      /* the command exited; the second byte is its exit code */
+	PIM_SIGNALLED,   /* the command was killed; the second byte is the signal */
 };
 
 /* The exit code for the recorder's own failures. env(1) and timeout(1) use the same one. */

@@ -40,7 +40,7 @@ func ended(why error) error {
 type login struct {
 	shell     string
 	command   string
-	isCommand bool // false: a login shell
+	isCommand bool // false if the session is a login shell
 	sender    *protocol.Sender
 	hasRun    atomic.Bool // the command has started, or is about to
 
@@ -117,7 +117,8 @@ func restoreEnvironment() {
 	}
 }
 
-// supervise passes signals on while run runs, and ends its processes if a required recording fails.
+// supervise calls run and forwards signals to the command meanwhile. It kills the command if a required recording
+// fails.
 func (l *login) supervise(run func() (syscall.WaitStatus, error)) (syscall.WaitStatus, error) {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGUSR1, unix.SIGUSR2, unix.SIGALRM)
@@ -213,8 +214,8 @@ func (l *login) start(p program, fds ...int) (pid int, err error) {
 	return pid, nil
 }
 
-// wait waits for a child, and meanwhile reaps the orphans that the recorder has adopted. With none as the pid, it reaps
-// until no child is left. Only one call may run at a time.
+// wait waits for a child, and meanwhile reaps the orphans that the recorder has adopted. If pid is -1 (the constant
+// none), it reaps until no child is left. Only one call may run at a time.
 func wait(pid int) (status syscall.WaitStatus, err error) {
 	for {
 		if reaped, err := syscall.Wait4(-1, &status, 0, nil); err != unix.EINTR && (err != nil || reaped == pid) {
@@ -233,8 +234,8 @@ func endOf(status syscall.WaitStatus, err error) recording.End {
 	return recording.End{Status: new(status.ExitStatus())}
 }
 
-// runOnPipes returns when the command has exited and its outputs have ended. So a background child that keeps one
-// open keeps the session open, as it does under sshd.
+// runOnPipes runs the command without a terminal, and returns when it has exited and its stdout and stderr are closed.
+// As under sshd, a background child that holds either stream keeps the session open.
 func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	in, errIn := newPipe()
 	out, errOut := newPipe()

@@ -23,11 +23,11 @@ func dropPrivileges() error {
 		uid = nobody
 		gid = nobody
 	}
-	_ = syscall.Setgroups(nil) // a user namespace may forbid it
+	_ = syscall.Setgroups(nil) // a user namespace may forbid setgroups
 	if err := cmp.Or(syscall.Setresgid(gid, gid, gid), syscall.Setresuid(uid, uid, uid)); err != nil {
 		return fmt.Errorf("cannot switch to the account %s: %w", account, err)
 	}
-	return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // a change of ids resets it to the host's default
+	return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // changing ids reset the dumpable flag to the host's default
 }
 
 // signaller can signal one process even after dropPrivileges. It is a pipe with that process as its owner (F_SETOWN).

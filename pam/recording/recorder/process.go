@@ -10,7 +10,7 @@ import (
 type process struct {
 	state    rune
 	session  int
-	terminal uint32 // the device number of its controlling terminal; 0: none
+	terminal uint32 // the device number of the controlling terminal, or 0 if there is none
 }
 
 func readProcess(pid int) (p process, err error) {

@@ -12,11 +12,11 @@ const bufferSize = 64 << 10 // the default capacity of a pipe
 
 // stream carries bytes from one descriptor to another.
 type stream struct {
-	from, to int          // to may be none
+	from, to int          // file descriptors; the destination is -1 (none) if the data is only recorded
 	record   func([]byte) // sees bytes before they are passed on; may be nil
 }
 
-// errInterrupted is copy's error when its latch is set.
+// errInterrupted is returned by stream.copy when it is told to stop through its latch.
 var errInterrupted = errors.New("interrupted")
 
 // copy carries bytes until the source ends (io.EOF), the reader is gone (EPIPE), or the latch is set.
@@ -35,7 +35,7 @@ func (s stream) copy(until latch) error {
 // drain copies the data already written to the source. It returns even if a process keeps writing.
 func (s stream) drain() error {
 	buffer := make([]byte, bufferSize)
-	// A terminal can buffer more bytes than unread reports.
+	// A terminal can buffer more bytes than the TIOCINQ ioctl reports, so allow at least two full buffers.
 	for left := max(unread(s.from), 2*bufferSize); left > 0 && poll(s.from, unix.POLLIN, 0) != 0; {
 		n, err := s.pass(buffer)
 		if err != nil {

@@ -18,11 +18,11 @@ import (
 // run is one run of sudo. The recorder has sudo's own standard descriptors, and gives sudo pipes in their place.
 type run struct {
 	sudo     signaller
-	terminal uint32 // sudo's controlling terminal; 0: none
+	terminal uint32 // the device number of sudo's controlling terminal, or 0
 	sender   *protocol.Sender
 
 	swaps   map[int]int // maps a descriptor of sudo to the recorder's replacement for it
-	input   *input      // nil: standard input is not recorded
+	input   *input      // nil if standard input is not recorded
 	outputs []stream
 	exited  latch // set when the command has exited
 

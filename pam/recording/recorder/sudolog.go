@@ -44,7 +44,8 @@ func takeLog(pid int) sudoLog {
 	return log
 }
 
-// isSameFile tells sudo's files from those that its caller passed in, whose names may be from another mount namespace.
+// isSameFile reports whether two paths lead to the same inode. Comparing names is not enough, because sudo's caller can
+// pass in files from another mount namespace.
 func isSameFile(a, b string) bool {
 	fileA, errA := os.Lstat(a)
 	fileB, errB := os.Stat(b)

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// relay carries the streams. When the command has exited, sudo waits until all that it wrote has been passed on. The
-// recorder stays for background children that keep a stream open.
+// relay copies sudo's streams. After the command exits, sudo waits until all of the command's output has been
+// forwarded. The recorder keeps running while background children hold a stream open.
 func (r *run) relay() {
 	finishing := make(chan struct{})
 	drained, done := r.startStreams(finishing)
@@ -55,8 +55,8 @@ func (r *run) await(event <-chan struct{}, limit <-chan time.Time) bool {
 	return false
 }
 
-// startStreams closes finishing when the command has exited, drained when its output is passed on, and done when all
-// streams have ended.
+// startStreams starts copying the streams, and signals progress by closing three channels: "finishing" when the command
+// has exited, "drained" when its output has been forwarded, and "done" when all streams have ended.
 func (r *run) startStreams(finishing chan<- struct{}) (drained, done <-chan struct{}) {
 	var draining, copying sync.WaitGroup
 	carried := map[int]bool{}

@@ -51,8 +51,9 @@ func (r *run) pipeStreams(isTransfer bool) error {
 	return nil
 }
 
-// inspect reports whether a standard descriptor needs a pipe to be recorded. A terminal needs one only if it is not
-// sudo's own, as after setsid, and only for output, because keystrokes are never recorded.
+// inspect reports whether a standard descriptor must be replaced by a pipe to be recorded. Terminal output needs a pipe
+// only if the terminal is not sudo's controlling terminal, as after setsid. Terminal input never does, because
+// keystrokes are not recorded.
 func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
 	if err != nil {

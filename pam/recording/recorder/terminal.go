@@ -19,7 +19,7 @@ import (
 type terminal struct {
 	master, slave int
 	name          string
-	modes         *unix.Termios // as sshd set them
+	modes         *unix.Termios // the original terminal modes, as sshd set them
 	resized       chan os.Signal
 }
 
@@ -52,7 +52,8 @@ func (t *terminal) open() (err error) {
 	return unix.IoctlSetTermios(t.slave, unix.TCSETS, t.modes)
 }
 
-// copySize gives the command's terminal the size of sshd's. A terminal of no size counts as 80x24 in the recording.
+// copySize copies the size of sshd's terminal to the command's terminal. If the size is unknown or zero, it returns
+// 80x24 for the recording.
 func (t *terminal) copySize() (columns, rows int) {
 	size, err := unix.IoctlGetWinsize(stdin, unix.TIOCGWINSZ)
 	if err != nil || unix.IoctlSetWinsize(t.master, unix.TIOCSWINSZ, size) != nil || size.Col == 0 || size.Row == 0 {
@@ -81,7 +82,7 @@ func (t *terminal) makeRaw() (typed []byte) {
 			}
 		}
 	}
-	_, _ = term.MakeRaw(stdin) // fails after a hang-up, which the next read finds
+	_, _ = term.MakeRaw(stdin) // this fails after a hang-up, which the next read detects
 	return typed
 }
 

@@ -12,10 +12,10 @@ import (
 // An anchor is a report that puts the hash of a recording's newest chunk into the audit log.
 const (
 	firstAnchor = 5 * time.Second // delay from the start of a recording to its first anchor
-	anchorPause = 2 * time.Minute // between two anchors of a recording that grows
+	anchorPause = 2 * time.Minute // the time between two anchors while a recording keeps growing
 	// anchorRetry is the pause after saving an anchor fails, because each attempt may use up a report sequence number.
 	anchorRetry = 30 * time.Second
-	maxAnchors  = 256 // in one tick
+	maxAnchors  = 256 // the most anchors that are reported in one tick
 )
 
 // needsAnchor reports whether the recording has changed since it was last reported to the audit log.
@@ -38,7 +38,7 @@ func (s *Sealer) dueAnchors() (reports []statement.Report) {
 			due = append(due, c)
 		}
 	}
-	slices.SortFunc(due, func(a, b *chain) int { // those with gaps first, since they raise an alert
+	slices.SortFunc(due, func(a, b *chain) int { // recordings with gaps come first, because they raise an alert
 		return cmp.Or(cmp.Compare(min(b.Gaps, 1), min(a.Gaps, 1)), cmp.Compare(a.since, b.since))
 	})
 

@@ -39,7 +39,7 @@ func (s *Sealer) noteLogs(entry uint64, dirs []string, isOver bool) (paths []str
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, dir := range dirs {
-		info, err := os.Stat(filepath.Join(dir, "log")) // sudo writes it once
+		info, err := os.Stat(filepath.Join(dir, "log")) // sudo writes this file only once, so its timestamp is stable
 		if err != nil {
 			continue // the report of the session's end lists the missing log
 		}
@@ -71,7 +71,7 @@ type logFollower struct {
 
 type followedLog struct {
 	*iolog.Reader
-	read uint64           // how many events it has returned
+	read uint64           // the number of events read from the log so far
 	next *recording.Event // an event that was read but does not fit into the queue yet
 }
 

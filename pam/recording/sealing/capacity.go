@@ -16,7 +16,7 @@ type limits struct {
 	spool      int64 // bytes of chunks waiting to be sent to the brokers
 	keepFree   int64 // bytes of disk kept free for reports, ends of grants and other programs
 	recordings int64 // recordings that are open or waiting to be sent
-	streams    int64 // connections of recorders
+	streams    int64 // the most recorders that may be connected at once
 	buffered   int   // bytes of events in memory; above this, chunks are sealed early
 }
 
@@ -43,7 +43,7 @@ func (s *shares) add(grant broker.GrantID, n int64) {
 	}
 }
 
-// fits reports whether a grant may have n more.
+// fits reports whether a grant can use n more units without exceeding its share of the limit.
 func (s *shares) fits(grant broker.GrantID, n, limit int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A recorder sends an End whenever it can, also after a hang-up or SIGTERM. A recording without one has a gap, unless the
-// end of a grant killed the whole session. The caller of each function in this file holds Sealer.mu.
+// A recorder sends an End event whenever it can, even after a hang-up or SIGTERM. A recording without an End event has
+// a gap, unless the end of a grant killed the whole session. The caller of each function in this file holds Sealer.mu.
 
 // returnWait is how long a recorder may take to connect to a new agent.
 const returnWait = 45 * time.Second

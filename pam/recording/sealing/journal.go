@@ -44,7 +44,7 @@ type checkpoint struct {
 type journal struct {
 	dir      string
 	segments []*segment
-	newest   uint64       // the highest number of a segment
+	newest   uint64       // the highest segment number so far
 	covered  uint64       // the last segment that the checkpoint covers
 	size     atomic.Int64 // total bytes in all segments; may be read without the lock
 	open     *os.File     // the last segment, while lines are added to it
@@ -57,7 +57,7 @@ type segment struct {
 	size     int64
 	waiting  int  // number of chunks not yet sent
 	unsynced bool // the file's content needs a sync
-	isNew    bool // its directory entry needs a sync too
+	isNew    bool // the file is new, so its directory needs a sync too
 }
 
 // piece is the location in the journal of a chunk that has not been sent.

@@ -24,14 +24,14 @@ const terminalOutlived = "a terminal outlived the session's recorder, as with mo
 
 // recorders holds the known recorder processes of one session.
 type recorders struct {
-	open      map[system.Process]bool // false: its recording is over
-	unchecked []*chain                // recordings whose last anchor waits for the check
+	open      map[system.Process]bool // for each recorder process, whether its recording is still open
+	unchecked []*chain                // ended recordings that have not been checked for leftover processes yet
 }
 
 // leftover is a process that no recorder sees.
 type leftover struct {
 	system.Stat
-	oldest uint64 // start time of its oldest leftover ancestor, or else of the process itself
+	oldest uint64 // start time of the process's oldest ancestor that is also a leftover, or else its own
 }
 
 // hasTerminal is true for the leader of a terminal's session. A job that only inherited a terminal does not count.
@@ -51,8 +51,8 @@ func (s *Sealer) watchRunningSessions() {
 	}
 }
 
-// checkLeftovers looks into the sessions in which a recording has ended, and keeps looking for as long as they have
-// leftovers: one may open a terminal later. It reports whether it needs another tick.
+// checkLeftovers checks for processes that outlived their recorder. It keeps checking a session while such processes
+// exist, because they may open a terminal later. It reports whether another tick is needed.
 func (s *Sealer) checkLeftovers() (more bool) {
 	bySession := s.recordersToCheck()
 	clear(s.withLeftovers)
@@ -101,7 +101,7 @@ func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 		of(n)
 	}
 	for _, c := range s.chains {
-		if c.Boot != s.c.BootID { // its session's number may be in use again
+		if c.Boot != s.c.BootID { // After a reboot, the recording's session number may belong to a different session.
 			c.isChecked = true
 		} else if c.awaitsLeftoverCheck() {
 			of(c.Session).unchecked = append(of(c.Session).unchecked, c)
@@ -120,7 +120,9 @@ func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 // sshd or sudo. A login's recorder adopts its orphans, so this works for several commands on one connection.
 func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (left []leftover) {
 	for _, isOpen := range r.open {
-		if isOpen && session.Caller != "" { // sudo's recorder runs beside the command, and is the only one
+		// A sudo session has a single recorder, which is not the command's ancestor. While that recorder runs, no
+		// process is a leftover.
+		if isOpen && session.Caller != "" {
 			return nil
 		}
 	}

@@ -98,7 +98,8 @@ func (s *Sealer) loadSegment(number uint64, name string, states map[statement.Re
 	return nil
 }
 
-// resume takes over one recording. If mayBeOld, a newer state may have been lost.
+// resume takes over a recording from the agent's previous run. mayBeOld means that a newer saved state may have been
+// lost.
 func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	host := s.c.Host.Snapshot()
 	c := &chain{state: st, taken: st.Have, since: s.c.Clock.Boot()}

@@ -178,7 +178,7 @@ func (s *Sealer) hold(c *chain, p *piece) {
 	s.wake.Set()
 }
 
-// dropEvents empties the buffer, and sets the recording's position in its source to have events.
+// dropEvents discards the buffered events, and sets the count of events consumed from the recording's source.
 func (s *Sealer) dropEvents(c *chain, have uint64) {
 	s.buffered -= len(c.events)
 	c.events = nil

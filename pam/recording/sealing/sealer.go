@@ -46,7 +46,7 @@ type Config struct {
 	Host     Host
 	Identity crypto.Signer
 	AgentDir *storage.AgentDir
-	Socket   *net.UnixListener // for recorders; nil if it could not be made
+	Socket   *net.UnixListener // the socket that recorders connect to; nil if it could not be created
 	BootID   string
 	Clock    clock.Clock
 	Log      *slog.Logger
@@ -60,8 +60,8 @@ type Sealer struct {
 	signer   ssh.Signer
 	identity statement.Key
 	logged   *clock.Throttle
-	agent    Agent   // set before loaded is closed
-	reports  Reports // set before loaded is closed
+	agent    Agent   // set by Run before it closes the loaded channel
+	reports  Reports // set by Run before it closes the loaded channel
 
 	loaded   chan struct{} // closed once the journal has been read at startup
 	wake     clock.Event   // there is work for a tick
@@ -72,7 +72,7 @@ type Sealer struct {
 
 	spooled, recordings, streams shares
 
-	sealedCount, gapCount, refusedCount atomic.Uint64 // since the agent started
+	sealedCount, gapCount, refusedCount atomic.Uint64 // totals since the agent started
 
 	// mu guards the fields below and every chain. It is held while a chunk is sealed and written, but never during a
 	// sync or by a call from the agent.
@@ -84,12 +84,12 @@ type Sealer struct {
 	unsynced []*piece // chunks waiting for a sync, oldest first
 	turns    []*chain // recordings with chunks ready to send, in round-robin order
 
-	// Only ticks use these.
+	// Only the goroutine that calls tick uses the fields below.
 	keepUntil   time.Duration // boottime until which finished recordings are kept for reconnecting recorders
-	anchorsFrom time.Duration // boottime before which no anchor is tried, after an error
+	anchorsFrom time.Duration // after an error, the boottime at which anchors may be tried again
 	syncFailed  bool
 
-	withLeftovers map[uint64]bool // the sessions in which processes may have outlived a recorder; only ticks use it
+	withLeftovers map[uint64]bool // the sessions in which processes may have outlived a recorder
 }
 
 // New makes a Sealer. It reads and writes nothing before Run.
@@ -114,8 +114,7 @@ const piecesDir = "pieces"
 // tickPause is the time between two chunks of a recording, and between two syncs.
 const tickPause = 2 * time.Second
 
-// Run serves recorders until ctx ends. Then it seals what they have sent. While nothing
-// is recorded and nothing waits, it sets no timer.
+// Run serves recorders until ctx ends, and then seals the events that they have sent. While idle, it sets no timer.
 func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 	s.agent = a
 	s.reports = reports
@@ -310,7 +309,7 @@ type Stats struct {
 	WaitingBytes int64   // size of the chunks not yet sent
 	Used         float64 // usage of the limit that is closest to full, from 0 to 1
 
-	Sealed, Refused, Gaps uint64 // since the agent started
+	Sealed, Refused, Gaps uint64 // counts since the agent started
 }
 
 // Stats returns the current metrics.

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	helloWait = 5 * time.Second // for a recorder's first message
+	helloWait = 5 * time.Second // the timeout for a recorder's first message
 	// pendingWait is how long a recorder's events wait for sudo to tell the agent its target account.
 	pendingWait = 900 * time.Millisecond
 )
@@ -34,9 +34,9 @@ type stream struct {
 	process    system.Process
 	news       clock.Event // there is something to tell the recorder
 
-	// Sealer.mu guards these.
+	// Sealer.mu guards the fields below.
 	chain   *chain // nil while the policy has recording turned off
-	skipped uint64 // events to acknowledge while chain is nil
+	skipped uint64 // the number of events acknowledged but not stored while recording is off
 	stopped error  // why the agent accepts no more events
 }
 
@@ -139,7 +139,7 @@ func (s *Sealer) release(ctx context.Context, st *stream) {
 func (s *Sealer) receive(ctx context.Context, st *stream) {
 	defer context.AfterFunc(ctx, func() { _ = st.conn.CloseRead() })()
 	var err error
-	_ = st.conn.SetReadDeadline(time.Now().Add(helloWait)) // it fails only on a closed socket, as Read does
+	_ = st.conn.SetReadDeadline(time.Now().Add(helloWait)) // This fails only on a closed socket, and then the read below fails too.
 	if st.in, err = protocol.Receive(st.conn); err != nil {
 		if errors.Is(err, protocol.ErrUnrecorded) {
 			s.withSession(st.session, func(e *session) {
@@ -160,7 +160,7 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		return
 	}
 
-	_ = st.in.Accept(have) // a recorder that has left may still have sent events
+	_ = st.in.Accept(have) // Ignore the error: a recorder that has exited may have left events to read.
 	done := make(chan struct{})
 	var answers sync.WaitGroup
 	answers.Go(func() { s.answer(st, have, done) })
@@ -258,7 +258,8 @@ func (c *chain) connect(st *stream) {
 
 func (st *stream) source() string { return st.session.Name() + " " + string(st.in.Hello.ID) }
 
-// begin starts a recording that omits the recorder's first skipped events. The caller holds mu.
+// begin starts a recording. The skipped argument is the number of the recorder's earlier events that it omits. The
+// caller holds mu.
 func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) error {
 	st.chain = nil
 	st.skipped = skipped

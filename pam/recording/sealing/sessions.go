@@ -17,11 +17,11 @@ import (
 // Limits for one session. Any process in the session can connect, so the agent does not rely on the recorder's own rate
 // limit.
 const (
-	sessionBurst   = 4 * protocol.Burst // bytes
+	sessionBurst   = 4 * protocol.Burst // the bytes that a session may send in one burst
 	sessionRate    = 8 * protocol.Rate  // bytes a second; beyond that the agent reads more slowly
 	eventCost      = 64                 // bytes of overhead charged for each event
 	sessionStreams = 64                 // simultaneous connections
-	startBurst     = 256                // connections
+	startBurst     = 256                // the connections that a session may open in one burst
 	startRate      = 25                 // connections a second
 )
 
@@ -30,7 +30,7 @@ const (
 	recorderWait = 10 * time.Second
 	// sessionMemory is how long a session without a recorder is remembered. Its budgets are full again by then.
 	sessionMemory = 2 * time.Minute
-	// refusalPause is the least time between two anchors for recorders of one session that were refused.
+	// refusalPause is the minimum time between two reports of refused recorders in one session.
 	refusalPause = time.Minute
 )
 
@@ -41,18 +41,18 @@ type sessions struct {
 }
 
 type session struct {
-	system.Session               // as it was opened
-	opened         chan struct{} // closed once it is not pending
+	system.Session               // the session's state when it was opened
+	opened         chan struct{} // closed once the session's target account is known
 	bytes, starts  *rate.Limiter
 	streams        int
-	usedAt         time.Duration // boottime
+	usedAt         time.Duration // boottime at which this entry was last used
 
 	isHeard   bool          // a recorder has connected
 	awaitedBy time.Duration // boottime by which a recorder must connect; 0 if none is expected
-	isWatched bool          // a login that has had no recorder yet
+	isWatched bool          // the session is a login whose recorder has not connected yet
 	busySince time.Duration // boottime since which the login has run a program; 0 if it runs none
 	missed    string        // why part of the session was not recorded; cleared once it is reported
-	missedAt  time.Duration // boottime at which missed was last reported
+	missedAt  time.Duration // boottime at which an unrecorded part was last reported
 }
 
 // withSession calls use with a session's entry, under the lock.
@@ -93,7 +93,7 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 		case opened.Unrecorded != "":
 		case opened.Caller != "":
 			e.awaitedBy = s.c.Clock.Boot() + recorderWait
-		default: // a login may run no command
+		default: // A login may never run a command, so watch it instead of setting a deadline for its recorder.
 			e.isWatched = true
 		}
 	})
@@ -149,7 +149,7 @@ func (s *Sealer) mayReportMissed(grant broker.GrantID) bool {
 	return s.recordings.fits(grant, 1, s.limits.recordings+s.limits.recordings/4)
 }
 
-// running returns a session as it is now, unless it is over.
+// running returns the current state of session n, or false if the session has ended.
 func (s *Sealer) running(n uint64) (system.Session, bool) {
 	for _, session := range s.agent.Sessions() {
 		if session.N == n {

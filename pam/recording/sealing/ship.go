@@ -85,7 +85,7 @@ func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (fai
 	return failed
 }
 
-// ship sends one chunk. It returns a permanent failure as lost and a temporary failure as err.
+// ship sends one chunk. The first result is a permanent failure, and the second is a temporary failure.
 func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err error) {
 	encoded, err := p.read()
 	if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {

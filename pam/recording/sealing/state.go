@@ -13,17 +13,20 @@ import (
 
 // state is the part of a recording that is saved across agent restarts. It holds no recorded data.
 type state struct {
-	Header recording.Header `json:"header"`          // the newest chunk's header; Number is 0 before the first
-	Newest statement.Hash   `json:"newest,omitzero"` // hash of that header, as it was signed
+	Header recording.Header `json:"header"`          // the newest chunk's header; Number is 0 if there is no chunk yet
+	Newest statement.Hash   `json:"newest,omitzero"` // the hash of the newest chunk's signed header
 	Signer statement.Key    `json:"signer"`          // the host's identity when the recording began
 
-	Source   string         `json:"source,omitzero"` // where its events come from; none for a session without a recorder
-	Have     uint64         `json:"have,omitzero"`   // how many of the source's events are sealed, or part of a gap
+	// Identifies the recorder or log that supplies the events; empty if there is neither.
+	Source   string         `json:"source,omitzero"`
+	Have     uint64         `json:"have,omitzero"` // how many of the source's events are sealed, or part of a gap
 	Boot     string         `json:"boot,omitzero"`
 	Session  uint64         `json:"session,omitzero"`
 	Recorder system.Process `json:"recorder,omitzero"`
-	Log      string         `json:"log,omitzero"`     // break-glass: the directory of sudo's log
-	Entries  []uint64       `json:"entries,omitzero"` // break-glass: its session, while that is open; hosts up to 0.4.0 list several
+	Log      string         `json:"log,omitzero"` // the directory of sudo's I/O log, for a break-glass recording
+	// Entries holds the number of the recording's break-glass session while that session is open. Releases up to 0.4.0
+	// could list several.
+	Entries []uint64 `json:"entries,omitzero"`
 
 	At     int64          `json:"at,omitzero"`   // time of the last event, in milliseconds
 	Lost   *recording.Gap `json:"lost,omitzero"` // data dropped since the newest chunk
@@ -32,8 +35,8 @@ type state struct {
 	Why    string         `json:"why,omitzero"` // the reason for the newest gap
 	Over   bool           `json:"over,omitzero"`
 
-	IsComplete bool             `json:"complete,omitzero"` // its recorder sent an End
-	Anchored   statement.Anchor `json:"anchored,omitzero"` // the newest anchor that the outbox took
+	IsComplete bool             `json:"complete,omitzero"` // the recorder sent an End event
+	Anchored   statement.Anchor `json:"anchored,omitzero"` // the newest anchor that was queued for the audit log
 	Forgotten  bool             `json:"forgotten,omitzero"`
 }
 
@@ -41,15 +44,15 @@ type state struct {
 type chain struct {
 	state
 
-	begin      *recording.Begin   // may be large, so it is cleared once the first chunk is sealed
-	recipients []policy.Recipient // from the most recent policy that listed any
+	begin      *recording.Begin   // the Begin event; cleared after the first chunk, because it may be large
+	recipients []policy.Recipient // the encryption recipients from the newest policy that listed any
 	events     []byte             // encoded events that are not sealed yet
 	dataSize   uint64             // bytes of recorded data in events
-	taken      uint64             // Have plus the number of buffered events
-	since      time.Duration      // boottime at which it began, or this agent took it over
+	taken      uint64             // the number of events received: state.Have plus those still buffered
+	since      time.Duration      // boottime at which the recording began, or was resumed after a restart
 	stream     *stream            // nil while no recorder is connected
 	anchorAt   time.Duration      // boottime at which the next anchor is due, if the recording has grown
-	endedAt    time.Duration      // boottime at which this agent took its End
+	endedAt    time.Duration      // boottime at which this agent received the End event
 	isChecked  bool               // the check for processes that outlived the recorder is done
 
 	unshipped int      // number of chunks not yet sent

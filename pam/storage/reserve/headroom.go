@@ -27,7 +27,7 @@ type Headroom struct {
 	blocks Placeholder
 
 	mu     sync.Mutex // guards the fields below and the files
-	inodes int        // how many empty files exist; they are numbered from 0
+	inodes int        // how many empty files hold inodes in reserve; they are numbered from 0
 	tasks  int        // how many tasks are running
 }
 

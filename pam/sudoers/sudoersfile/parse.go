@@ -44,7 +44,7 @@ func (p *parser) parse() {
 }
 
 func (p *parser) line() {
-	if found := includeLine.FindStringSubmatch(p.text[p.at:]); found != nil { // behind a blank, #include is a comment
+	if found := includeLine.FindStringSubmatch(p.text[p.at:]); found != nil { // an indented #include is only a comment
 		p.at += len(found[0])
 		if p.end() {
 			p.include(p.source.Path, unquote(found[2]), found[1] != "", p.depth+1)

@@ -28,8 +28,8 @@ const (
 // Sudoers is a file with all that it includes, in sudo's order and with aliases expanded.
 type Sudoers struct {
 	sudoers.File
-	SpecsFrom    []Source // one for each of Specs
-	DefaultsFrom []Source // one for each of Defaults
+	SpecsFrom    []Source // the source file of each element of Specs
+	DefaultsFrom []Source // the source file of each element of Defaults
 	Scopes       []string // for each of Defaults: the character after the keyword (@ : > !), or ""
 	Skipped      []error  // the lines that sudo skips with a warning
 	Special      []string // the pipes, sockets and devices that @include names; sudo ignores them

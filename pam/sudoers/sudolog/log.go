@@ -39,7 +39,7 @@ const maxTaken = 16 << 20
 func (l Log) Take() (text []byte, lost int64, err error) {
 	switch text, err = os.ReadFile(l.Taken); {
 	case err == nil:
-		return text, 0, nil // it was taken before, perhaps by an agent that was killed
+		return text, 0, nil // an earlier Take already moved the text, perhaps in an agent that was killed
 	case !errors.Is(err, os.ErrNotExist):
 		return nil, 0, err
 	}
@@ -116,13 +116,13 @@ func (l Log) RemoveTaken() error { return atomicfile.RemoveNoSync(l.Taken) }
 // Entry is one entry of sudo's log.
 type Entry struct {
 	Accepted    bool      // sudo allowed the command
-	Reason      string    // why sudo refused it
+	Reason      string    // why sudo refused the command
 	Caller      string    // who ran sudo
 	RunAs       string    // the account that the command runs as
 	Started     time.Time // when sudo started
 	Logged      time.Time // when sudo wrote the entry
 	Command     string    // escaped, in one line
-	Argv        string    // its words as they were typed, each between two NULs
+	Argv        string    // the command's arguments as typed, each between two NULs
 	Terminal    string
 	SudoCommand string // $SUDO_COMMAND, which sub-commands inherit
 }

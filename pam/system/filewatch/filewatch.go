@@ -30,10 +30,10 @@ var localTypes = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRF
 type Watch struct {
 	inotify    int
 	mounts     int            // /proc/self/mountinfo
-	wanted     map[event]bool // nil until both descriptors are open
+	wanted     map[event]bool // the events that count as a change; nil until both descriptors are open
 	isBlind    bool           // a path could not be watched, so Changed is always true
-	quietUntil time.Time      // Changed is false until then; a change resets it to zero
-	buffer     []byte         // for events
+	quietUntil time.Time      // Changed returns false until this time; a change resets it to zero
+	buffer     []byte         // the buffer for reading inotify events
 }
 
 // event is a watch descriptor and a name in its directory, or anyName.
@@ -69,7 +69,7 @@ func (w *Watch) readEvents() bool {
 		return true
 	}
 
-	for rest := buffer[:n]; len(rest) > 0; { // struct inotify_event; the kernel returns whole ones
+	for rest := buffer[:n]; len(rest) > 0; { // parse each struct inotify_event; the kernel never returns a partial event
 		wd := int(int32(binary.NativeEndian.Uint32(rest)))
 		end := unix.SizeofInotifyEvent + binary.NativeEndian.Uint32(rest[12:])
 		name := string(bytes.TrimRight(rest[unix.SizeofInotifyEvent:end], "\x00"))
@@ -130,7 +130,7 @@ func (w *Watch) add(one watched, seen map[watched]int) int {
 		return wd
 	}
 
-	seen[one] = 0 // links may form a loop
+	seen[one] = 0 // mark the path as visited now, because symlinks may form a loop
 	dir := filepath.Dir(one.path)
 	w.wanted[event{w.add(watched{dir, 0}, seen), filepath.Base(one.path)}] = true
 

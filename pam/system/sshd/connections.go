@@ -27,8 +27,8 @@ func Remote() Connection { return Connection{"far.example", "203.0.113.7", "192.
 var remoteConnections = []Connection{Remote(), {"near.example", "10.1.2.3", "10.1.2.1", "22"},
 	{"six.example", "2001:db8::7", "2001:db8::1", "22"}}
 
-// Connections returns the connections to check. Only the local one is needed if no Match depends on the connection.
-// Otherwise it adds remote ones and one for each Match.
+// Connections returns example connections for checking sshd's settings. If no Match block depends on the connection, a
+// local connection is enough. Otherwise it adds remote connections, and a connection for each Match block.
 func (all Config) Connections() []Connection {
 	from := all.MatchedConnections()
 	if len(from) > 0 {

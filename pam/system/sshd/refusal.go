@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Refusal returns the setting that refuses an account whatever its key. partly is a setting that refuses it
-// from some addresses only, as USER@HOST does.
+// Refusal returns the sshd setting that refuses an account whatever its key. The second result is a setting that
+// refuses the account only from some addresses, as USER@HOST does.
 func (s Settings) Refusal(account string, groups []string) (why, partly string) {
 	hasGroup := func(pattern string) bool {
 		return slices.ContainsFunc(groups, func(group string) bool { return matchesPattern(pattern, group) })
@@ -52,7 +52,8 @@ func hostsOfUser(pattern, account string) (hosts string, named bool) {
 
 // matchesPattern matches like sshd, which knows only * and ?.
 func matchesPattern(pattern, name string) bool {
-	is, _ := path.Match(strings.NewReplacer(`\`, `\\`, "[", `\[`).Replace(pattern), name) // escaped, so well formed
+	// Cannot fail, because the special characters are escaped.
+	is, _ := path.Match(strings.NewReplacer(`\`, `\\`, "[", `\[`).Replace(pattern), name)
 	return is
 }
 

@@ -25,7 +25,7 @@ type Other struct{ Name, PID string }
 
 // Found lists the SSH servers of this machine.
 type Found struct {
-	Servers      []Server // the default one, those that listen now, and those of systemd's services, each once
+	Servers      []Server // the default sshd, running sshds and those of systemd services, without duplicates
 	Others       []Other
 	ProcessesErr error // why running servers may be missing
 	ServicesErr  error // why the servers of systemd services may be missing
@@ -70,7 +70,7 @@ func runningServers() (found []runningServer, others []Other, err error) {
 		dir := filepath.Dir(link)
 		program, err := os.Readlink(link)
 		if err != nil {
-			continue // ended meanwhile, or a kernel thread
+			continue // the process has exited, or is a kernel thread
 		}
 
 		name := strings.TrimSuffix(filepath.Base(program), " (deleted)")
@@ -105,8 +105,8 @@ func belongsToRoot(dir string) bool {
 	return ok && stat.Uid == 0
 }
 
-// serverWords returns the words that a listening sshd was started with. sshd shows itself as `sshd: /usr/sbin/sshd -D
-// [listener] 0 of 10-100 startups`. The process of a connection, `sshd: alice [priv]`, has none.
+// serverWords returns the command line of a listening sshd, from a process title such as `sshd: /usr/sbin/sshd -D
+// [listener] 0 of 10-100 startups`. It returns nil for the process of a connection, such as `sshd: alice [priv]`.
 func serverWords(cmdline []byte) []string {
 	text := strings.ReplaceAll(string(cmdline), "\x00", " ")
 	title, titled := strings.CutPrefix(text, "sshd: ")

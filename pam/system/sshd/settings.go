@@ -76,7 +76,8 @@ func ParseSettings(output string) Settings {
 	for line := range strings.Lines(output) {
 		if keyword, value, _ := strings.Cut(strings.TrimSpace(line), " "); keyword != "" {
 			keyword = presentName(keyword)
-			if keyword == "pubkeyauthoptions" { // OpenSSH 10.6 adds this limit to every value; it refuses no key
+			// Strip the max-pk-ok limit, which OpenSSH 10.6 appends to every value. That limit refuses no key.
+			if keyword == "pubkeyauthoptions" {
 				value, _, _ = strings.Cut(value, " max-pk-ok:")
 			}
 			settings[keyword] = append(settings[keyword], value)
@@ -88,7 +89,7 @@ func ParseSettings(output string) Settings {
 // presentName returns a keyword's current name, in lower case.
 func presentName(keyword string) string {
 	keyword = strings.ToLower(keyword)
-	if keyword == "pubkeyacceptedkeytypes" { // until OpenSSH 8.4
+	if keyword == "pubkeyacceptedkeytypes" { // the keyword's name up to OpenSSH 8.4
 		return "pubkeyacceptedalgorithms"
 	}
 	return keyword

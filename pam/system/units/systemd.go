@@ -48,7 +48,7 @@ func CommandLines(ctx context.Context, name string) ([][]string, error) {
 			return nil, err
 		}
 		var found [][]string
-		lines, _ := p.Value.Value().([][]any) // path, words, and the result of the last run
+		lines, _ := p.Value.Value().([][]any) // each entry has the path, the arguments and the last run's result
 		for _, line := range lines {
 			if words, is := line[1].([]string); is && len(words) > 0 {
 				found = append(found, words)

@@ -48,7 +48,8 @@ func ReadManager(account, unit string) Manager {
 	return Manager{runningServices(managerCgroup(unit)), err == nil && !IsMasked(unit) && hasUnits(account)}
 }
 
-// hasUnits reports whether an account has enabled user units or containers. A home that cannot be read may have some.
+// hasUnits reports whether an account has enabled user units or containers. It assumes so if the home directory is
+// unreadable.
 func hasUnits(account string) bool {
 	u, err := user.Lookup(account)
 	if err != nil {
@@ -72,7 +73,8 @@ var sessionHelpers = []string{"init.scope", "session.slice", "dbus.service", "db
 // runningServices returns the units with processes below the cgroup of a user manager, sorted, without sessionHelpers.
 func runningServices(cgroup string) []string {
 	var found []string
-	_ = filepath.WalkDir(cgroup, func(dir string, d fs.DirEntry, err error) error { // cgroups come and go meanwhile
+	// Ignore errors, because cgroups come and go during the walk.
+	_ = filepath.WalkDir(cgroup, func(dir string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil || !d.IsDir() || dir == cgroup:
 			return nil

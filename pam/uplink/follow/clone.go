@@ -10,16 +10,17 @@ import (
 )
 
 const (
-	copyStreams   = 3                // streams that another machine must open before this one counts as a clone
+	// This machine counts as a clone once another machine with its identity has opened this many streams.
+	copyStreams   = 3
 	reconnectTime = 10 * time.Second // how long a running machine may take to reopen its stream
 	rebootTime    = 15 * time.Minute // how long the original may be gone before its clone takes over
 )
 
 // rival tracks another running machine that has this host's identity.
 type rival struct {
-	isGone  bool          // there is no such machine, or it has been silent for long enough
-	streams int           // how many times ClaimIdentity found its stream open
-	seenAt  time.Duration // boottime at which its stream was last found open
+	isGone  bool          // no other machine has this identity, or that machine has been silent for long enough
+	streams int           // how many times ClaimIdentity found the other machine's stream open
+	seenAt  time.Duration // boottime at which the other machine's stream was last found open
 }
 
 // waitUntilUnique returns when no other running machine has this identity. It asks the brokers before this agent's

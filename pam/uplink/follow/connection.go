@@ -54,10 +54,10 @@ type connection struct {
 	frameAt time.Duration           // boottime of the stream's last frame
 	failure error                   // why the last attempt failed; cleared by the next heartbeat
 
-	dial     chan struct{} // closed to make follow dial at once; nil before the first attempt
+	dial     chan struct{} // closed to trigger an immediate connection attempt; nil before the first attempt
 	asked    bool          // the dial channel is already closed
 	settled  chan struct{} // closed when an attempt syncs or fails; nil if nobody is waiting
-	nextDial time.Duration // boottime at which all extra dials are available again
+	nextDial time.Duration // boottime at which the rate limit on extra connection attempts is fully refilled
 }
 
 // CatchUp is called before the host refuses a user, whose grant it may have missed for lack of a working stream. In
@@ -149,7 +149,7 @@ func (c *connection) ended(why error) <-chan struct{} {
 	return c.dial
 }
 
-// stop notes that follow has returned.
+// stop notes that Follower.follow has returned.
 func (c *connection) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -68,8 +68,8 @@ type Follower struct {
 	connection connection
 	warnings   warnings
 	providers  providers
-	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the state directory, or reported
-	sentForm   sentForm                     // only the goroutine that sends reports uses it
+	hostKeys   atomic.Pointer[reportedKeys] // the sshd host keys last reported; nil until loaded from disk or reported
+	sentForm   sentForm                     // how the last report was encoded; used only by the goroutine that sends reports
 
 	shippers sync.WaitGroup
 	shipping chan struct{} // a semaphore, so that only one shipPieces runs at a time
@@ -77,13 +77,13 @@ type Follower struct {
 	readiness atomic.Pointer[statement.Report] // the last readiness report submitted, or nil
 	tally     atomic.Pointer[statement.Proof]  // the newest signed count of reports, or nil
 
-	// Only the goroutine of follow uses the rest.
+	// Only the goroutine that runs Follower.follow uses the fields below.
 	receiver     *ledger.Receiver
 	position     *uint64 // audit log index after which the next stream starts; nil to start over
 	skipBrokers  int     // how many times this agent has moved on to another broker
 	rival        rival
 	enrolAgainAt time.Duration // boottime before which a refused enrolment is not retried
-	poolRefusal  error         // the refusal that enrolInPool returns until then
+	poolRefusal  error         // the refusal that enrolInPool returns until enrolAgainAt
 }
 
 // New makes a follower, which dials nothing before Run.

@@ -73,7 +73,7 @@ func (f *Follower) awaitSent(ctx context.Context) error {
 	return nil
 }
 
-// wasSynced reports whether the last stream was working when follow returned.
+// wasSynced reports whether the last stream was working when Follower.follow returned.
 func (c *connection) wasSynced() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

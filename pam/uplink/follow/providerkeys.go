@@ -27,8 +27,8 @@ import (
 // Timing for fetching an identity provider's keys. The host checks what is due after each frame, so the broker's
 // heartbeats act as its timer.
 const (
-	// refreshAfter is the age of the keys from which a new grant proof triggers a fetch. The proof does not wait for
-	// it.
+	// refreshAfter is how old the cached keys must be for a new grant proof to trigger a fetch. The proof does not wait
+	// for that fetch.
 	refreshAfter = time.Hour
 	// renewAfter is the age at which the keys are fetched in advance, if a role on this host depends on the provider. A
 	// login right after an approval then need not wait for the provider, and if the provider goes down, the cached keys
@@ -41,8 +41,10 @@ const (
 	fetchBurst = 3
 	fetchEvery = time.Minute
 
-	firstFetchPause = 5 * time.Second  // after a fetch that did not help; it doubles
-	lastFetchPause  = 10 * time.Minute // the longest pause; only fetchEvery while a grant proof waits for a provider that is down
+	firstFetchPause = 5 * time.Second // the pause after a fetch that failed or lacked a needed key; doubles each time
+	// lastFetchPause is the longest pause between retries. While a grant proof waits for a provider that is down, the
+	// pause is at most fetchEvery.
+	lastFetchPause = 10 * time.Minute
 
 	// unlistedAfter is how long a new key may take to show at all of a provider's servers.
 	unlistedAfter = 30 * time.Second
@@ -52,9 +54,9 @@ const (
 type providers struct {
 	wake clock.Event // wakes fetchKeys to start the fetches that are due
 
-	mu        sync.Mutex // guards the rest, and is held while the ledger is asked
+	mu        sync.Mutex // guards the fields below; held during calls to the ledger
 	byName    map[statement.IssuerName]*provider
-	fetched   chan struct{} // closed when the next fetch ends; nil: nobody waits
+	fetched   chan struct{} // closed when the next fetch ends; nil if nobody is waiting
 	succeeded time.Duration // boottime of the last successful fetch
 }
 

@@ -72,7 +72,8 @@ func mayBeLost(at storage.LogPosition, restore statement.Restore, known uint64) 
 	if !said {
 		end = statement.BackupEnd{Events: restore.Size, Epoch: known}
 	}
-	if at.Epoch > known { // it was reported under an earlier enrolment of this machine, after this restore or another
+	// The report is from an epoch that this enrolment does not know, so an earlier enrolment of this machine sent it.
+	if at.Epoch > known {
 		return at.Epoch < restore.Epoch
 	}
 	missedARestore := end.Epoch > known

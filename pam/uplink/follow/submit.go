@@ -24,14 +24,15 @@ type submitter struct {
 	follower *Follower
 	client   *link.Client
 
-	epochKnown   chan struct{} // closed at the first heartbeat, when the broker's epoch and rules are known
+	epochKnown   chan struct{} // closed at the first heartbeat, which gives the broker's epoch and rules version
 	firstBeat    sync.Once
 	rules        atomic.Int64 // the rules version in the latest heartbeat
 	policiesSent bool         // the brokers have every policy revision of this host
 }
 
-// sentForm is the form in which a report was sent last. If the answer is lost, the report must be sent again in the
-// same form, whatever the rules are by then: brokers recognise a repeated report by its bytes.
+// sentForm remembers whether the last report was sent with its structured fields. If the answer is lost, the report
+// must be resent in the same form even if the rules version has changed, because brokers recognise a repeat by its
+// bytes.
 type sentForm struct {
 	report     statement.Hash // hash of the report without its structured fields
 	withFields bool
@@ -89,8 +90,8 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	return err
 }
 
-// sendInEitherForm sends a report with its fields if the rules allow that, and otherwise without. It returns the form
-// without fields, which is the one to save.
+// sendInEitherForm sends a report with its structured fields if the brokers' rules version allows them, and otherwise
+// without. It returns the form without those fields, for the caller to save.
 func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Report) (plain statement.Proof, index uint64,
 	err error) {
 	signer, err := ssh.NewSignerFromKey(s.follower.ledger.Enrolment().Identity)
@@ -121,7 +122,7 @@ func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Repor
 	return plain, index, err
 }
 
-// send submits exactly these bytes, and returns the index of their event.
+// send submits a signed message unchanged, and returns its index in the audit log.
 func (s *submitter) send(ctx context.Context, p statement.Proof) (uint64, error) {
 	f := s.follower
 	known := f.ledger.Snapshot()

@@ -11,7 +11,8 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// backlogAfter is how long reports must have been waiting to count as a backlog. A busy host often has one on its way.
+// backlogAfter is how long reports must have been waiting to count as a backlog. A busy host often has a report in
+// transit.
 const backlogAfter = 3 * hoststate.Every
 
 // tallier decides when the host signs a new tally, which is its count of the reports sent so far. Times are boottimes.
@@ -19,10 +20,10 @@ type tallier struct {
 	tally        hoststate.Tally
 	isWaiting    bool
 	waitingSince time.Duration
-	signAt       time.Duration // when the next tally is due
+	signAt       time.Duration // when the next signed count of reports is due
 }
 
-// observe takes the state of the queue, and reports whether the tally is to be signed now.
+// observe takes the state of the report queue, and reports whether a new count of reports should be signed now.
 func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, isWaiting bool) bool {
 	hadBacklog := t.tally.Backlog
 	if !t.isWaiting {
@@ -43,12 +44,13 @@ func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, i
 	return true
 }
 
-// keepTally signs the tallies that Publish sends, until ctx ends. It has its own goroutine, because checking the report
-// queue may block on the disk.
+// keepTally signs the counts of reports that Publish sends, until ctx ends. It has its own goroutine, because checking
+// the report queue may block on the disk.
 func (f *Follower) keepTally(ctx context.Context) {
 	var t tallier
 	for ctx.Err() == nil {
-		last := f.config.Reports.LastNumber() // read first, so that an empty queue proves this report was answered
+		// Read the number before checking the queue. An empty queue then proves that the brokers answered that report.
+		last := f.config.Reports.LastNumber()
 		if t.observe(f.clock.Now(), f.clock.Boot(), last, f.config.Reports.HasWaiting()) {
 			if err := f.signTally(t.tally); err != nil {
 				f.log.Error("cannot sign the tally of reports; audits of this host will be incomplete", "error", err)

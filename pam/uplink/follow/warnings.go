@@ -13,14 +13,14 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// warnings are the findings that the follower makes while it runs, one for each id. The zero value has none.
+// warnings holds the follower's findings, at most one per finding ID. The zero value is empty.
 type warnings struct {
 	mu         sync.Mutex // guards the fields below
 	byID       map[finding.ID]finding.Finding
 	copyAt     netip.Addr    // address of the last clone that presented this host's identity
-	copySeenAt time.Duration // boottime
+	copySeenAt time.Duration // boottime at which the clone was last seen
 
-	ceilingUntil statement.Time // until when reports are over the daily limit, from the latest heartbeat
+	ceilingUntil statement.Time // when this host stops being over its daily limit of reports, from the latest heartbeat
 }
 
 func (w *warnings) set(f finding.Finding) {

@@ -13,44 +13,49 @@ const Version = 2
 // Op is an operation that the agent requests from the uplink.
 type Op string
 
-// The operations. Each comment describes the uplink's answer, by the Kind of its messages.
+// The operations. Unless a comment says otherwise, the uplink returns the result in one KindDone message.
 const (
-	OpOpen               Op = "open"                // Done with a session, which lasts as long as this connection
-	OpSubmit             Op = "submit"              // Done with the message's index in the audit log
-	OpPutPiece           Op = "put-piece"           // Done once the brokers have the recording chunk
-	OpPolicies           Op = "policies"            // Done with a list of proofs
-	OpUnverifiedPolicies Op = "unverified-policies" // an Item with such a list for each address that answers, then Done
-	OpPoliciesAt         Op = "policies-at"         // Done with such a list from the route's address; it needs no session
-	OpMail               Op = "mail"                // Done with the encrypted content of a mailbox
-	OpReply              Op = "reply"               // Done once the mailbox has the reply
-	OpClaimIdentity      Op = "claim-identity"      // Done with whether the identity was in use
-	OpAuditLog           Op = "record"              // Done with a file of the audit log
-	OpAuditLogOnce       Op = "record-once"         // the same, but no broker is asked twice
-	OpHealth             Op = "health"              // Done
-	OpWatch              Op = "watch"               // Done, then an Item per frame; the agent sends state lines
-	OpKeyPipe            Op = "key-pipe"            // Done, then an identity provider's raw bytes
-	OpMetrics            Op = "metrics"             // an Ask for each request; the port is open as long as this connection
+	OpOpen     Op = "open"      // returns a session, which lasts as long as this connection
+	OpSubmit   Op = "submit"    // returns the signed message's index in the audit log
+	OpPutPiece Op = "put-piece" // returns once the brokers have the recording chunk
+	OpPolicies Op = "policies"  // returns a list of signed policy revisions
+	// OpUnverifiedPolicies returns a KindItem with policy revisions for each address that answers, then KindDone.
+	OpUnverifiedPolicies Op = "unverified-policies"
+	OpPoliciesAt         Op = "policies-at"    // returns policy revisions from the route's address; needs no session
+	OpMail               Op = "mail"           // returns the encrypted content of a mailbox
+	OpReply              Op = "reply"          // returns once the mailbox has the reply
+	OpClaimIdentity      Op = "claim-identity" // returns whether this host's identity was already in use
+	OpAuditLog           Op = "record"         // returns a file of the audit log
+	OpAuditLogOnce       Op = "record-once"    // like OpAuditLog, but asks no broker twice
+	OpHealth             Op = "health"         // succeeds if a broker is ready
+	// OpWatch returns KindDone, then a KindItem for each frame. Meanwhile the agent sends its state, one line per
+	// update.
+	OpWatch   Op = "watch"
+	OpKeyPipe Op = "key-pipe" // returns KindDone, then tunnels raw bytes to an identity provider
+	// OpMetrics opens the metrics port for as long as this connection lasts. The uplink sends a KindAsk for each
+	// scrape.
+	OpMetrics Op = "metrics"
 )
 
 // Call is the first message of a connection, in JSON.
 type Call struct {
 	Version int    `json:"version"`
 	Op      Op     `json:"op"`
-	Session string `json:"session,omitzero"` // from OpOpen
-	Proxy   string `json:"proxy,omitzero"`   // from Uplink; OpOpen and OpPoliciesAt use it
+	Session string `json:"session,omitzero"` // the session that OpOpen returned
+	Proxy   string `json:"proxy,omitzero"`   // the HTTP proxy's URL, for OpOpen and OpPoliciesAt
 
-	Route     Route           `json:"route,omitzero"`     // OpOpen, OpPoliciesAt
-	Identity  statement.Key   `json:"identity,omitzero"`  // OpOpen; if empty, no client key is presented
-	Statement statement.Proof `json:"statement,omitzero"` // OpSubmit
+	Route     Route           `json:"route,omitzero"`     // for OpOpen and OpPoliciesAt
+	Identity  statement.Key   `json:"identity,omitzero"`  // the TLS client key for OpOpen; may be empty
+	Statement statement.Proof `json:"statement,omitzero"` // the signed message for OpSubmit
 	After     *uint64         `json:"after,omitzero"`     // a policy revision, or for OpWatch an audit log index
-	Path      string          `json:"path,omitzero"`      // OpAuditLog, OpAuditLogOnce
-	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // OpMetrics
+	Path      string          `json:"path,omitzero"`      // the file for OpAuditLog and OpAuditLogOnce
+	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // where OpMetrics listens
 
-	Issuer statement.IssuerName `json:"issuer,omitzero"` // OpKeyPipe
-	Piece  jsontext.Value       `json:"piece,omitzero"`  // OpPutPiece
+	Issuer statement.IssuerName `json:"issuer,omitzero"` // the identity provider for OpKeyPipe
+	Piece  jsontext.Value       `json:"piece,omitzero"`  // the recording chunk for OpPutPiece
 
-	Mailbox statement.Hash `json:"mailbox,omitzero"` // OpMail, OpReply
-	Reply   []byte         `json:"reply,omitzero"`   // OpReply
+	Mailbox statement.Hash `json:"mailbox,omitzero"` // for OpMail and OpReply
+	Reply   []byte         `json:"reply,omitzero"`   // the encrypted reply for OpReply
 }
 
 // Route says which brokers to call.

@@ -61,7 +61,8 @@ func (u Uplink) dial(ctx context.Context, call Call) (*conn, error) {
 }
 
 func (c *conn) write(kind Kind, body []byte) error {
-	_ = c.socket.SetWriteDeadline(time.Now().Add(localTimeout)) // it fails only on a closed socket, as Write does
+	// This fails only on a closed socket, and then the write below fails too.
+	_ = c.socket.SetWriteDeadline(time.Now().Add(localTimeout))
 	if err := Write(c.socket, kind, body); err != nil {
 		return c.failed(err)
 	}
@@ -74,7 +75,7 @@ func (c *conn) read(limit int, timeout time.Duration) (Kind, []byte, error) {
 	if timeout != 0 {
 		deadline = time.Now().Add(timeout)
 	}
-	_ = c.socket.SetReadDeadline(deadline) // it fails only on a closed socket, as Read does
+	_ = c.socket.SetReadDeadline(deadline) // This fails only on a closed socket, and then the read below fails too.
 	kind, body, err := Read(c.socket, limit)
 	switch {
 	case err != nil:
@@ -85,7 +86,7 @@ func (c *conn) read(limit int, timeout time.Duration) (Kind, []byte, error) {
 	return kind, body, nil
 }
 
-// expect is read for a message of one kind.
+// expect reads the next message, and fails unless it is of the wanted kind.
 func (c *conn) expect(want Kind, limit int, timeout time.Duration) ([]byte, error) {
 	kind, body, err := c.read(limit, timeout)
 	if err == nil && kind != want {

@@ -10,8 +10,8 @@ import (
 // Endpoint is where the uplink serves the host's metrics.
 type Endpoint struct {
 	Listen string `json:"listen"`
-	Cert   []byte `json:"cert,omitzero"` // PEM; without it there is no TLS
-	Key    []byte `json:"key,omitzero"`  // PEM
+	Cert   []byte `json:"cert,omitzero"` // the TLS certificate in PEM; if empty, TLS is off
+	Key    []byte `json:"key,omitzero"`  // the TLS private key in PEM
 }
 
 // Metrics are the agent's values at one moment.

@@ -62,7 +62,7 @@ func (s *Stream) Next() (watch.Frame, error) {
 	return frame, err
 }
 
-// Position is the index for the next Watch; nil is the beginning.
+// Position returns the audit log index to pass to the next Watch, or nil to start from the beginning.
 func (s *Stream) Position() *uint64 { return s.after }
 
 // Close ends the stream; a Next that waits returns an error.
