@@ -71,8 +71,8 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 	return cert, nil
 }
 
-// Check returns an error unless a certificate matches want, is signed by one of its CAs, and is valid now. A caller
-// that gets a certificate before its window opens passes the window's start as now.
+// Check returns an error unless a certificate has the wanted contents, is signed by one of want.CAs, and is valid at
+// the given time. To check a certificate before its window opens, pass the window's start.
 func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 	if cert == nil || cert.Key == nil || cert.SignatureKey == nil || cert.Signature == nil {
 		return errors.New("the certificate is missing")

@@ -14,8 +14,8 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// addedKey is the raft.db key under which a broker that joined stores the operator's signed message that added it. The
-// broker presents the message to brokers that were offline when it was added.
+// addedKey is the raft.db key for the operator's signed message that added this broker to the cluster. This broker
+// presents the message to brokers that were offline at the time.
 var addedKey = []byte("pim-added")
 
 // readAdded loads the signed message that added this broker. If it is missing or corrupt, saveAdded looks it up again

@@ -92,9 +92,9 @@ func archivedIn(leaves [][]byte) (found []fsm.Archived) {
 	return found
 }
 
-// fetchCarryover downloads the archive snapshot that replaces the events that the leader has dropped. It asks only the
-// leader, whose raft snapshot this broker has to trust anyway: an operator may have signed an incorrect archive
-// snapshot, and this broker cannot check the events that are kept in it.
+// fetchCarryover downloads the archive snapshot for the events that the leader has dropped. This broker cannot check
+// the events in it, and an operator may have signed an incorrect snapshot. It therefore asks only the leader, whose
+// Raft snapshot it has to trust anyway.
 func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
@@ -143,8 +143,9 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	return c, nil
 }
 
-// wasFiled reports whether the signed message for archive snapshot c is among the newest ones, which the state keeps,
-// or is old enough to have left that list. Brokers stay at an old archive snapshot while a SIEM export is down.
+// wasFiled reports whether the cluster may have accepted the signed message for archive snapshot c. The state lists
+// only the newest such messages, so a message older than a full list also passes. That is needed because brokers stay
+// at an old snapshot while a SIEM export is down.
 func wasFiled(c *carryover.Carryover, body statement.Archive, newest []fsm.Archived) bool {
 	return slices.ContainsFunc(newest, func(a fsm.Archived) bool { return c.IsNamedBy(a.Body()) }) ||
 		(len(newest) == fsm.MaxArchived && body.Created < newest[0].Body().Created)

@@ -16,8 +16,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckToken refuses a host token that its pool does not admit under the current policy. It returns the last moment
-// at which a machine may enrol with it.
+// CheckToken refuses a host token unless the token's pool admits it under the current policy. It returns the deadline
+// for enrolling with the token.
 func CheckToken(c policy.Chain, token statement.HostToken, o statement.Opened) (until statement.Time, err error) {
 	if err := CheckMember(c.Current(), token, o.Signers[0].Key); err != nil {
 		return 0, err
@@ -97,7 +97,7 @@ func InstanceName(doc *policy.Document, token statement.HostToken, signer statem
 	return name, nil
 }
 
-// IPOf returns the IP address of "address" or "[address]:port"; the zero address for a name.
+// IPOf parses "address" or "[address]:port" and returns the IP address. For a host name it returns the zero address.
 func IPOf(address string) netip.Addr {
 	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
 		address, _, _ = strings.Cut(inner, "]")

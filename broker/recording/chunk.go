@@ -33,7 +33,7 @@ type Header struct {
 	Deployment statement.Hash        `json:"deployment"`
 	Host       statement.HostName    `json:"host"`
 	Grant      broker.GrantID        `json:"grant,omitzero"` // empty for a break-glass session
-	Session    string                `json:"session"`        // as in the host's reports: s-3, or e-7 for break-glass
+	Session    string                `json:"session"`        // the session ID, such as s-3, or e-7 for break-glass
 	Service    string                `json:"service"`        // sshd or sudo
 	Account    statement.Account     `json:"account"`        // the login account, or sudo's target account
 	Recording  statement.RecordingID `json:"recording"`

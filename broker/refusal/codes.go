@@ -12,8 +12,8 @@ type Code string
 // "because".
 var codes = map[Code]struct {
 	since int    // the rules version that introduced the code
-	args  string // the names of its arguments, in the order that the audit log stores them
-	text  string // a name in braces stands for that argument
+	args  string // the argument names, in the order that the audit log stores them
+	text  string // the message; {name} is replaced by that argument
 	hint  string // the next command to type
 }{
 	"admin-role-inactive": {7, "person role", "this requires the role {role}, and {person} has no active grant of it",

@@ -8,14 +8,14 @@ import (
 // Kind classifies a refusal. The zero Kind is an internal fault.
 type Kind string
 
-// The closed set of kinds.
+// All kinds of refusal.
 const (
-	Invalid     Kind = "invalid"     // malformed: no state would accept it
-	Denied      Kind = "denied"      // understood, and not allowed
-	Missing     Kind = "missing"     // names something that does not exist
-	Conflict    Kind = "conflict"    // contradicts what was decided before
-	Expired     Kind = "expired"     // too late
-	Unavailable Kind = "unavailable" // not now: the same message may be accepted later
+	Invalid     Kind = "invalid"     // the message is malformed and can never be accepted
+	Denied      Kind = "denied"      // the message is well-formed, but not allowed
+	Missing     Kind = "missing"     // the message names something that does not exist
+	Conflict    Kind = "conflict"    // the message contradicts an earlier decision
+	Expired     Kind = "expired"     // the message came too late
+	Unavailable Kind = "unavailable" // a temporary failure; a retry may succeed
 )
 
 // Error is a refusal: Msg says in lower case what is refused and why, Hint names the next command to type, Err is the
@@ -51,9 +51,8 @@ func KindOf(err error) Kind {
 	return ""
 }
 
-// Refuse makes a refusal that the audit log can store. The arguments are those of the code, in order; an error after
-// them is the cause. Each argument is stored as fmt.Sprint prints it, so that form must not change for any type that is
-// passed here.
+// Refuse makes a refusal that the audit log can store. Pass the code's arguments in order, optionally followed by an
+// error as the cause. Arguments are stored as fmt.Sprint prints them, so their types must never change how they print.
 func Refuse(kind Kind, code Code, args ...any) *Error {
 	e := &Error{Kind: kind, Reason: Reason{Code: code}}
 	for _, arg := range args {

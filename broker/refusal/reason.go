@@ -67,9 +67,8 @@ type Wording struct {
 
 func (r Reason) wording() Wording { return r.WordedBy(math.MaxInt, nil) }
 
-// WordedBy returns the reason as a given rules version words it. frozen holds that version's texts and hints where they
-// differ from today's. A code that the version does not have, such as one from a later release, is shown raw with its
-// arguments.
+// WordedBy returns the reason in the wording of a given rules version. The frozen map holds that version's texts and
+// hints where they differ from today's. A code unknown to that version is shown raw, with its arguments.
 func (r Reason) WordedBy(rules int, frozen map[Code]Wording) Wording {
 	w := Wording{Text: r.Text}
 	if today, known := codes[r.Code]; known && today.since <= rules {

@@ -53,8 +53,8 @@ func reportsEnd(p statement.Proof) bool {
 	return summary.Body[statement.Report](p).What == statement.GrantEnded
 }
 
-// Special values of the "after" cursor for clients that predate rules version 7. They carry from page to page the fact
-// that activity was omitted.
+// Special values of the "after" paging parameter, for clients older than rules version 7. They let later pages know
+// that an earlier page omitted activity.
 const (
 	afterOmission = 1 << 52   // a flag added to the index: an earlier page omitted activity
 	afterLastPage = 1<<53 - 1 // activity was omitted, and there are no more pages
@@ -63,8 +63,8 @@ const (
 // activityForOlderClient omits the reports that an older client cannot decode: those with fields from rules version 7,
 // and before version 6 also chunk hashes, batches and totals.
 //
-// If that omits activity, or some is archived and the client has no field for that, the last page points to one more
-// page, which is refused. The client then shows what it has, and prints the refusal as a warning.
+// The client must be warned if activity was omitted, or is archived and the client cannot show that. The last page then
+// links to an extra page, which is refused. The client prints that refusal as a warning.
 func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
 	if after == afterLastPage {
 		return api.Activity{}, broker.Refusef(broker.Invalid, "",

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/inflight"
 )
 
-// addressSlots gives each address half of a set of slots, so that a flood from one address leaves the other half to
-// everybody else. An IPv6 /64 has a share too.
+// addressSlots limits concurrent work. One IP address may use at most half of the slots, so that a flood from it cannot
+// lock others out. Each IPv6 /64 has a limit too.
 type addressSlots struct {
 	inflight.Queue[netip.Prefix]
 	shed atomic.Uint64 // callers that got no slot

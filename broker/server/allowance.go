@@ -64,9 +64,9 @@ func (s *Server) takeAllowance(limiter *ratelimit.Limiter, who ratelimit.Sender,
 	return func() { refundSender(); s.poolNetworks.Refund(network, weight) }, nil
 }
 
-// refusalSender returns the sender to charge for logging a refusal of an SSO user who has no rights or is blocked, and
-// "" for any other signer. Each blocked user has a separate allowance, so that others cannot keep that user's attempts
-// out of the audit log.
+// refusalSender returns the rate limit key for logging a refusal. It returns "" unless the signer is an SSO user who is
+// blocked or has no rights. Each blocked user has a separate limit, so that others cannot keep that user's attempts out
+// of the audit log.
 func refusalSender(state *fsm.State, signer fsm.Signer) ratelimit.Sender {
 	switch {
 	case state.CheckSubjectNotBlocked(signer) != nil:
@@ -77,8 +77,9 @@ func refusalSender(state *fsm.State, signer fsm.Signer) ratelimit.Sender {
 	return ""
 }
 
-// refuseUnrecorded previews a command and returns its refusal without logging it, if the sender has used up its
-// allowance of logged refusals or nothing would be logged anyway. Otherwise it returns nil, and the cluster decides.
+// refuseUnrecorded previews a command and may refuse it without writing to the audit log. It does so if the sender has
+// exceeded the rate limit for logged refusals, or if nothing would be logged anyway. Otherwise it returns nil, and the
+// cluster decides.
 func (s *Server) refuseUnrecorded(ctx context.Context, who ratelimit.Sender, command fsm.Command) error {
 	if who == "" {
 		return nil

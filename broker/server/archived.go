@@ -25,14 +25,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// refuseArchived returns the error for a request for events that were archived and deleted from this broker.
+// refuseArchived returns the error for events that this broker has archived and deleted.
 func (s *Server) refuseArchived(kind broker.Kind) error {
 	return broker.Refusef(kind, "update pim-ssh; newer versions read the archive that the policy names",
 		"the events before %d were moved to the archive and are no longer on this broker", s.cluster.First())
 }
 
-// checkAuditLogReader checks that the caller is an auditor or operator, who may read the audit log, and then calls look
-// with the state.
+// checkAuditLogReader checks that the caller is an auditor or operator, and then passes the state to the callback.
 func (s *Server) checkAuditLogReader(r *http.Request, look func(*fsm.State)) error {
 	return s.readAsCaller(r, func(a personRead) error {
 		stranger := broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
@@ -102,10 +101,11 @@ func (s *Server) sendCarryover(w http.ResponseWriter, r *http.Request) error {
 // until its download ends. One address may use half of the limit.
 const maxLargeAnswers = 4
 
-// sendLarge responds with the gzipped result of read. It sends the HTTP status before calling read, because clients do
-// not wait long for the status. If read fails, the client sees a truncated gzip stream.
+// sendLarge responds with the gzipped result of read(). It sends the HTTP status first, because clients do not wait
+// long for it. If read() fails, the client sees a truncated gzip stream.
 func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() ([]byte, error)) error {
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // not Server.source, whose value another broker can choose
+	// Server.source is not used here, because another broker can choose its value.
+	from, _ := netip.ParseAddrPort(r.RemoteAddr)
 	release, err := s.takeSlot(r.Context(), s.sending, from.Addr())
 	if err != nil {
 		return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is sending too many large "+
@@ -125,7 +125,7 @@ func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() (
 		s.log.Warn("request failed", "error", err)
 		return nil
 	}
-	file, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+	file, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // fails only for an invalid compression level
 	_, _ = file.Write(data)                           // an error means that the connection is closed
 	_ = file.Close()
 	return nil

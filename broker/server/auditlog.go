@@ -53,8 +53,8 @@ func (s *Server) auditLogFile(w http.ResponseWriter, r *http.Request) (any, erro
 	return nil, nil
 }
 
-// checkAuditLogAccess checks that the caller may read the audit log. Auditors and operators always may. Enrolled hosts
-// may unless entries is set, which means the events themselves instead of their hashes.
+// checkAuditLogAccess checks that the caller may read the audit log. Auditors and operators may read everything, and
+// enrolled hosts only the hashes. The entries parameter is true if the caller wants the events themselves.
 func (s *Server) checkAuditLogAccess(r *http.Request, entries bool) error {
 	key, shown := hostKey(r)
 	if shown && r.Header.Get(api.HeaderProof) == "" {

@@ -93,8 +93,8 @@ func openHeader(values []string, most int) (*statement.Opened, error) {
 	return &opened, err
 }
 
-// readAs authenticates a signed read against the current state, and then calls ask with that state and the caller's
-// identity.
+// readAs authenticates a signed API call against the current state. It then passes that state and the caller's identity
+// to the callback.
 func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personRead) error) error {
 	return s.withProviderKeys(ctx, *cmp.Or(shown.session, &shown.read), func() error {
 		return s.readState(ctx, func(state *fsm.State) error {

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	maxOpenBatches = 16 // batches from its own hosts that a broker verifies or forwards at once
+	maxOpenBatches = 16 // how many batches of host reports a broker verifies or forwards at once
 	// The leader proposes at most this many bytes of batches at once: one of the largest, or many small ones. That
 	// bounds how long any other message waits behind them.
 	batchBytesAtOnce = api.MaxStatementBody
-	// How long a batch waits in openBatch and in awaitTurn. The sum is less than a host's timeout, and the second is
-	// less than a follower's timeout for the leader.
+	// The timeouts of openBatch and awaitTurn. Their sum is less than a host's timeout. batchTurnWait is less than the
+	// time that a follower waits for the leader.
 	batchOpenWait, batchTurnWait = 3 * time.Second, 2 * time.Second
 	// When its turn comes, a batch still waits up to batchYield for users' messages to be decided first.
 	batchYield, batchYieldCheck = 50 * time.Millisecond, 2 * time.Millisecond

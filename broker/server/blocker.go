@@ -7,11 +7,11 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// blockerRoutes are the only routes that a blocker may read. They show its own identity, and the subjects and keys that
-// belong to a user.
+// blockerRoutes are the only routes open to a blocker (an account that can only block users). They show the blocker's
+// own identity, and each user's SSO subjects and keys.
 var blockerRoutes = []string{"GET /v1/whoami", "GET /v1/subjects/{person}", "GET /v1/proposals"}
 
-// checkBlockerRoute refuses a blocker's read of any other route.
+// checkBlockerRoute refuses the call if a blocker reads a route outside blockerRoutes.
 func (e *signedRead) checkBlockerRoute(doc *policy.Document) error {
 	if doc.Blocker(e.body.Person) && !slices.Contains(blockerRoutes, e.pattern) {
 		return broker.Refuse(broker.Denied, "blocker-only-blocks", e.body.Person)

@@ -58,9 +58,9 @@ func (s *Server) followBlocks() {
 	newest := map[statement.Key]loggedBlock{}
 	changed := true
 	unlisted := map[statement.Key]loggedBlock{}
-	var revision uint64 // the policy revision under which unlisted was last checked
+	var revision uint64 // the policy revision at which the unlisted keys were last checked
 	saved := cmp.Or(s.history.Blocks.Load(), &history.Blocks{})
-	var read [][]byte // the events about blocks that have been handled
+	var read [][]byte // the block and unblock events handled so far
 	for next := saved.End; ; {
 		leaves, end, grown, err := s.eventsOrKept(next)
 		leaves = slices.DeleteFunc(slices.Clone(leaves), func(leaf []byte) bool {
@@ -120,8 +120,8 @@ func (s *Server) followBlocks() {
 	}
 }
 
-// moveListed moves a block from one map to the other once its key has appeared in the policy. Hosts refuse a block of a
-// key that only a waiting revision lists, so the block is placed after that revision in the stream.
+// moveListed moves a key block between the maps once its key has appeared in the policy. The block is streamed after
+// the revision that added the key, because hosts refuse it while that revision is only pending.
 func moveListed(state *fsm.State, from, to map[statement.Key]loggedBlock) {
 	for key, b := range from {
 		if listedAt, isListed := state.FirstListed(key); isListed {

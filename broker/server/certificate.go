@@ -29,8 +29,8 @@ func (s *Server) grant(a personRead) (any, error) {
 	return afterUnlock(func() (any, error) { return s.withCertificates(view, issue) }), err
 }
 
-// granted returns the grant with the certificates that its holder's message has just caused to be issued. On any error
-// it returns nil, and the client fetches them in a separate call.
+// granted returns the grant and its newly issued certificates, for the response to the holder's message. On any error
+// it returns nil, and the client fetches them separately.
 func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantView {
 	if outcome.Grant == "" {
 		return nil

@@ -15,14 +15,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// neededChecks holds the inputs of the checks that the leader runs before it proposes a signed message, because the
-// state machine cannot run them: TOTP codes, allowed hours, networks and hooks.
+// neededChecks holds the inputs for checking TOTP codes, allowed hours, networks and hooks. The state machine cannot
+// run these checks, so the leader does before it proposes a signed message.
 type neededChecks struct {
 	person    statement.Person
 	role      policy.Role
-	at        statement.Time // when the role's hours must hold: now, or when the requested window begins
+	at        statement.Time // the time to check against the role's allowed hours: now, or the requested start
 	hook      hook.Question
-	code      string // the TOTP or recovery code to check against sealed; "" for none
+	code      string // the TOTP or recovery code to check, if any
 	sealed    []byte
 	isRequest bool              // a request's source address is logged for the new_network alert
 	enrolment *statement.Factor // set if the message enrols a new TOTP secret
@@ -76,7 +76,8 @@ func needsNewestState(body statement.Body, q *neededChecks) bool {
 	case statement.Request:
 		return b.Code != ""
 	case statement.Decision:
-		return b.Code != "" || q == nil // q is nil if this state lacks a request that a follower has already shown
+		// Q is nil if this state is stale and lacks a request that a follower has already shown to the approver.
+		return b.Code != "" || q == nil
 	}
 	return q != nil
 }

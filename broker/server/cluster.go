@@ -43,8 +43,8 @@ const statusTimeout = 1500 * time.Millisecond
 // policiesAtOnce is the maximum number of policy revisions in one status response to another broker.
 const policiesAtOnce = 16
 
-// peerStatus sends another broker this one's status, and the policy revisions that the caller lacks. It works without a
-// leader, because that is when it is needed.
+// peerStatus sends this broker's status to a peer, with any policy revisions that the peer lacks. It must work while
+// the cluster has no leader.
 func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
 	after, given, err := number(r, "after")
 	if err != nil {
@@ -134,7 +134,7 @@ func (s *Server) leader(ctx context.Context, self statement.BrokerName, chain po
 	return ""
 }
 
-// brokerViews lists the brokers that policy lists or raft still has, sorted by name.
+// brokerViews lists the brokers that are in the policy or are still Raft members, sorted by name.
 func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 	views := map[statement.BrokerName]api.BrokerView{}
 	for _, seat := range seats {
@@ -228,7 +228,8 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 	}
 }
 
-// unlistedKeys says which keys a broker runs with that the policy does not list, and what to do; "" if there are none.
+// unlistedKeys describes which of a broker's keys are missing from the policy, and how to fix that. It returns "" if
+// none are.
 func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 	listed := doc.Brokers[status.Name]
 	var found []string
@@ -253,11 +254,11 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 // peerAnswer is another broker's status, or the error from fetching it.
 type peerAnswer struct {
 	api.PeerStatus
-	older bool // its build has no status route: only Rules and Version are known
+	older bool // the broker is too old to report its status; only Rules and Version are set
 	err   error
 }
 
-// askPeers fetches the status of the named brokers in parallel. For this broker it uses self.
+// askPeers fetches the status of the named brokers in parallel. The self parameter supplies this broker's status.
 func (s *Server) askPeers(ctx context.Context, chain policy.Chain, self api.PeerStatus,
 	names []statement.BrokerName) map[statement.BrokerName]peerAnswer {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)

@@ -13,15 +13,15 @@ import (
 	"pim-ssh/broker/addrlimit"
 )
 
-// connections limits the number of open connections: in total, per address and per IPv6 /64. At a limit, a new
-// connection evicts the one under that limit that has been idle for longest, so that idle connections behind a shared
-// address lock nobody out.
+// connections limits the number of open connections: in total, per address and per IPv6 /64. When a limit is reached,
+// the longest-idle connection that counts towards it is evicted. Idle connections from a shared address therefore lock
+// nobody out.
 type connections struct {
 	total, perAddress int
 
 	mu   sync.Mutex // guards the fields below, and each connection's idleInAll, idleAtSources and removed
 	open int
-	idle *list.List // of *connection, the most recently used last
+	idle *list.List // holds *connection values, least recently used first
 	from map[netip.Prefix]*addressConnections
 }
 
@@ -29,7 +29,7 @@ type connections struct {
 type addressConnections struct {
 	addrlimit.Share
 	open int
-	idle *list.List // of *connection
+	idle *list.List // holds *connection values
 }
 
 func newConnections(most, each int) *connections {
@@ -41,12 +41,12 @@ type connection struct {
 	net.Conn
 	set           *connections
 	sources       []*addressConnections
-	idleInAll     *list.Element   // its element in set.idle; nil while the connection must not be evicted
-	idleAtSources []*list.Element // its element in the idle list of each source
+	idleInAll     *list.Element   // position in set.idle; nil while the connection must not be evicted
+	idleAtSources []*list.Element // position in the idle list of each source
 	removed       bool
-	admittedBy    *hostQueue // set by the handshake of a host
+	admittedBy    *hostQueue // set during the TLS handshake if the client is a host
 
-	// Only the handshake uses these.
+	// The fields below are used only during the TLS handshake.
 	releaseSlot func()      // releases the slot that limitHandshakes took
 	timeout     *time.Timer // aborts the handshake when it fires
 	sentAhead   bool        // the first byte of the next write has been sent
@@ -75,8 +75,8 @@ func (p *connections) add(conn net.Conn) *connection {
 	return c
 }
 
-// makeRoom reports whether a new connection fits within the limits. If it had to evict another, the caller must close
-// out. The caller holds mu.
+// makeRoom reports whether a new connection fits within the limits. It also returns any connection that it evicted,
+// which the caller must close. The caller holds mu.
 func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room bool) {
 	from := p.idle
 	isFull := p.open >= p.total
@@ -84,7 +84,7 @@ func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room 
 		if here := p.from[share.Prefix]; here != nil && here.open >= share.Limit {
 			from = here.idle
 			isFull = true
-			break // closing one of these also makes room in every wider limit
+			break // evicting a connection here also makes room under every wider limit
 		}
 	}
 	if !isFull {
@@ -163,7 +163,7 @@ func (c *connection) sendAhead(first byte) error {
 	return err
 }
 
-// Write leaves out the byte that was sent ahead.
+// Write writes b, but skips the first byte if sendAhead has already sent it.
 func (c *connection) Write(b []byte) (int, error) {
 	if !c.sentAhead || len(b) == 0 {
 		return c.Conn.Write(b)

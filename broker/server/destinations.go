@@ -42,7 +42,7 @@ func (s *Server) compareDestinations(ctx context.Context, doc *policy.Document, 
 
 func destinationProblem(name string, own api.Deliveries, all map[int]api.Deliveries) string {
 	destination, exists := own[name]
-	margin := 0 // brokers that agree with this one, less those that differ
+	margin := 0 // the number of brokers with the same settings, minus the number with different ones
 	for _, other := range all {
 		if other[name].Checksum == destination.Checksum {
 			margin++

@@ -44,8 +44,8 @@ func (s *Server) earlyEnds(a personRead) (any, error) {
 	}), nil
 }
 
-// earlyEndView describes a grant that ended early, and lists at most limit of the hosts that have not confirmed the
-// end.
+// earlyEndView describes a grant that ended early. It lists the hosts that have not confirmed the end, up to the given
+// limit.
 func (s *Server) earlyEndView(now statement.Time, end fsm.EarlyEnd, limit int) api.EarlyEnd {
 	g := end.Grant
 	view := api.EarlyEnd{Grant: g.ID, Person: g.Person, Role: g.Role, Phase: g.Phase(now), State: api.EndUnconfirmed,
@@ -58,7 +58,7 @@ func (s *Server) earlyEndView(now statement.Time, end fsm.EarlyEnd, limit int) a
 	}
 
 	for _, host := range end.Unconfirmed[:min(limit, len(end.Unconfirmed))] {
-		if host.Listing == fsm.HostEnrolled { // otherwise another machine may be using the name
+		if host.Listing == fsm.HostEnrolled { // if the host is no longer enrolled, another machine may be using its name
 			host.SeenAt = max(host.SeenAt, s.lastSeen.of(host.Name))
 		}
 		view.Unconfirmed = append(view.Unconfirmed,

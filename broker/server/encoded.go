@@ -13,7 +13,7 @@ import (
 
 // encodedPolicies caches encoded policies, which are large and may be sent to ten thousand slow readers at once.
 type encodedPolicies struct {
-	mu    sync.Mutex // guards the rest
+	mu    sync.Mutex // guards the fields below
 	texts map[string][]byte
 	size  int
 }
@@ -21,15 +21,16 @@ type encodedPolicies struct {
 // maxEncoded is the cache's size in bytes. It fits any policy history for which Chain.IsLong is false.
 const maxEncoded = 10 << 20
 
-// policy returns a signed revision as JSON. A packed revision is first expanded with unpack, unless that is the zero
-// Chain.
+// policy returns a signed policy revision as JSON. If the unpack argument is a non-zero Chain, a packed revision is
+// first expanded to its full form.
 func (s *encodedPolicies) policy(proof statement.Proof, unpack policy.Chain) ([]byte, error) {
 	return s.cached(cacheKey(proof, unpack), func() ([]byte, error) {
 		return json.Marshal(unpack.Whole(proof), json.Deterministic(true))
 	})
 }
 
-// frame returns a stream frame as one line of JSON. It uses unpack as the policy method does.
+// frame returns a stream frame as one line of JSON. If the unpack argument is a non-zero Chain, a packed policy
+// revision is first expanded.
 func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, error) {
 	line := func() ([]byte, error) {
 		if frame.Policy != nil {

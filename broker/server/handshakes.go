@@ -41,11 +41,11 @@ func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, err
 	return nil, l.handshakes.take(hello.Context(), conn)
 }
 
-// admitHost waits for a host's turn.
+// admitHost waits until the host queue lets a host's TLS handshake proceed.
 func (l *Listener) admitHost(conn *connection) error {
 	if (!l.hosts.tryAdmit() && !l.waitInQueue(conn)) || hungUp(conn.Conn) {
 		l.hostsShed.Add(1)
-		conn.Close() // a TLS alert cannot follow the byte that was sent ahead
+		conn.Close() // a TLS alert cannot be sent once sendAhead has begun a handshake record
 		return errTooManyHandshakes
 	}
 	conn.admittedBy = l.hosts

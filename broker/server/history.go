@@ -53,7 +53,7 @@ func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 	}
 }
 
-// openHistory authenticates the caller, authorises them with check, and then brings the history up to date.
+// openHistory authenticates the caller, runs the given authorisation check, and then brings the history up to date.
 func (s *Server) openHistory(r *http.Request, check func(personRead) error) error {
 	if err := s.readAsCaller(r, check); err != nil {
 		return err

@@ -32,19 +32,20 @@ const (
 type hostQueue struct {
 	processors float64
 
-	mu        sync.Mutex // guards the fields below, and the networks in them
+	mu        sync.Mutex // guards the fields below, and every waitingHosts
 	quota     float64
 	left      int                            // how many more hosts this round admits
 	nextRound chan struct{}                  // closed when the next round starts; nil while no round is scheduled
-	turns     list.List                      // of *waitingHosts, the next one first
-	byNetwork map[netip.Prefix]*waitingHosts // the elements of turns, indexed by network
+	turns     list.List                      // round-robin queue of *waitingHosts; the front is served next
+	byNetwork map[netip.Prefix]*waitingHosts // the same waitingHosts, indexed by network
 }
 
 // waitingHosts are the hosts that wait at one IPv4 address or IPv6 /64.
 type waitingHosts struct {
 	network netip.Prefix
-	turn    *list.Element // in hostQueue.turns
-	admits  list.List     // of func(), the newest first; an element's value is nil once it is removed
+	turn    *list.Element // this network's position in hostQueue.turns
+	// admits holds each waiting host's func() callback, newest first. A removed element's value is set to nil.
+	admits list.List
 }
 
 func newHostQueue(processors int) *hostQueue {
@@ -64,8 +65,8 @@ func (q *hostQueue) tryAdmit() bool {
 	return true
 }
 
-// join queues a host. The round that admits it calls admit, which must not block. The caller calls leave when it stops
-// waiting, and admit is not called after that.
+// join queues a host. When the host is admitted, admit() is called, and must not block. The caller must call leave()
+// when it stops waiting; admit() is never called after that.
 func (q *hostQueue) join(network netip.Prefix, admit func()) (leave func() (admitted bool)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

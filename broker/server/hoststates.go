@@ -30,7 +30,7 @@ const (
 
 // hostStates has the newest state that each host sent to this broker: one entry for each enrolled host at most.
 type hostStates struct {
-	mu      sync.Mutex // guards by and sweptAt
+	mu      sync.Mutex // guards the fields below
 	by      map[statement.HostName]heardState
 	sweptAt time.Time
 }

@@ -23,10 +23,14 @@ type hostReader struct {
 	rules      int // the cluster's rules version at the last checkAccess
 	knownRules int // the newest rules version that the host supports
 
-	newest statement.Hash // the host's newest revision, from api.HeaderPolicy; zero if it cannot unpack revisions
-	chain  policy.Chain   // the policy at the last checkAccess
+	// Newest is the hash of the host's newest policy revision, from api.HeaderPolicy. It is zero if the host cannot
+	// read packed revisions.
+	newest statement.Hash
+	chain  policy.Chain // the policy at the last checkAccess
 
-	ceilingUntil statement.Time // when the host's daily limit for reports resets, if it was reached at the last checkAccess
+	// ceilingUntil is when the host's daily report limit resets. It is set only if checkAccess last found the limit
+	// reached.
+	ceilingUntil statement.Time
 
 	// removal is set if the host was removed. The host then gets only this signed message and the policy revisions to
 	// verify it.
@@ -40,7 +44,8 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 	h.chain = state.Chain()
 	enrolled, known := state.HostOf(h.identity)
 	if former, was := state.RemovedHost(h.identity); was {
-		h.removal = new(former.Removal) // a pointer into former would put it on the heap for every host
+		// Copy the proof, because &former.Removal would cause a heap allocation for every host.
+		h.removal = new(former.Removal)
 		if h.removalSent {
 			return state.CheckNotRemoved(h.identity)
 		}
@@ -50,7 +55,8 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 		return broker.Refusef(broker.Denied, api.HintUnknownHost, "no enrolled host has the key %s",
 			h.identity.Fingerprint())
 	}
-	if h.host != "" && h.host != enrolled.Name { // this stream has skipped the events for the new name
+	// The host was renamed, and this stream has skipped the events for its new name.
+	if h.host != "" && h.host != enrolled.Name {
 		return broker.Refusef(broker.Unavailable, "try again in a moment", "%s has enrolled again as %s", h.host,
 			enrolled.Name)
 	}
@@ -67,7 +73,7 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 // lastSeen records when this broker last served each host's stream. forgetPoolHosts keeps it from growing without
 // limit.
 type lastSeen struct {
-	mu sync.Mutex // guards the rest
+	mu sync.Mutex // guards the map
 	at map[statement.HostName]statement.Time
 }
 
@@ -120,7 +126,8 @@ func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
 	return append(frames, h.listFrames(state, state.RequestsAt(h.host))...)
 }
 
-// listFrames returns a frame for each of the requests that the host could still honour, or that must stay ended there.
+// listFrames returns a frame for each grant that the host could still honour, and for each ended request that it must
+// keep refusing.
 func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frames []api.Frame) {
 	for _, r := range requests {
 		wasStopped := r.State == broker.StateExpired && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke
@@ -134,9 +141,9 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 	return frames
 }
 
-// framesBefore returns the frames to send ahead of a policy revision: the requests by label that select this host from
-// that revision on. They all carry the index before the revision's, so that they are sent again if the stream breaks in
-// between.
+// framesBefore returns the frames to send ahead of a policy revision. They hold the label-based requests that start to
+// match this host with that revision. Their event index is one less than the revision's, so that they are sent again if
+// the stream breaks before the revision.
 func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame {
 	adopted, isRevision := ev.(*event.PolicyAdopted)
 	if !isRevision || h.removal != nil {
@@ -171,7 +178,7 @@ func (h *hostReader) resumingFrames(state *fsm.State) []api.Frame {
 	return []api.Frame{{Restore: &epoch.Proof}}
 }
 
-// readLog is never needed: the state holds everything for hosts.
+// readLog does nothing, because a host's stream needs only the state and not the audit log.
 func (h *hostReader) readLog(context.Context) error { return nil }
 
 func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
@@ -207,7 +214,7 @@ func audienceOf(ev event.Event) audience {
 	return audience{all: isOfRequest}
 }
 
-// requestOf returns the request whose hosts have to learn of an event, if there is one.
+// requestOf returns the request that an event is about, and whether that request's hosts must be told.
 func requestOf(ev event.Event) (broker.Stem, bool) {
 	switch e := ev.(type) {
 	case *event.GrantOpened:
@@ -223,7 +230,8 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 	case *event.RequestDenied: // together with a late approval, a denied request could still prove a grant
 		return e.Request.Stem(), true
 	case *event.RequestExpired:
-		return e.Request.Stem(), !e.Why.IsZero() // without a reason, the host itself sees that the window is over
+		// An expiry without a reason need not be sent, because hosts see for themselves that the window is over.
+		return e.Request.Stem(), !e.Why.IsZero()
 	}
 	return "", false
 }

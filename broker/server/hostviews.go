@@ -67,7 +67,7 @@ type peerStates struct {
 }
 
 // gather collects the states of hosts from all brokers. It returns as soon as it has them all, so that a dead broker
-// causes no delay. The states include every finding only if whole is set and there are at most api.MaxNamedHosts hosts.
+// causes no delay. Pass whole=true to keep every finding, which works for up to api.MaxNamedHosts hosts.
 func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.EnrolledHost, whole bool) gathered {
 	var names []statement.HostName
 	if len(hosts) <= api.MaxNamedHosts {
@@ -248,8 +248,8 @@ func addUnready(answer *api.Unready, host statement.HostName, state hoststate.St
 	}
 }
 
-// lastTally returns the newest signed count of reports from a host that an operator is removing, or nil. Without it,
-// auditors could not verify that the audit log has all of that host's reports.
+// lastTally returns a host's newest signed report count if an operator is removing that host, and otherwise nil.
+// Auditors need the count to verify that the audit log has all of the host's reports.
 func (s *Server) lastTally(ctx context.Context, name statement.HostName, key statement.Key) *statement.Proof {
 	var doc *policy.Document
 	var hosts []*fsm.EnrolledHost

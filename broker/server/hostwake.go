@@ -19,7 +19,7 @@ import (
 // events that the waker has not examined. A waker that falls behind therefore delays a frame until the next heartbeat
 // at most.
 type hostWaker struct {
-	mu     sync.Mutex // guards all fields, and first and end of each subscription
+	mu     sync.Mutex // guards all fields, and also subscription.first and subscription.end
 	byHost map[statement.HostName]map[*subscription]struct{}
 	next   uint64             // index of the next event to examine
 	stop   context.CancelFunc // ends the goroutine, which runs while there is a subscription
@@ -29,12 +29,12 @@ type hostWaker struct {
 type subscription struct {
 	waker *hostWaker
 	woken chan struct{}
-	// [first, end) is the range of events that may concern the host, among those that the waker has examined and the
-	// stream has not. If end is 0, there are none.
+	// [first, end) is the range of events that may concern the host and that the stream has yet to read. It covers only
+	// events that the waker has examined. The range is empty if end == 0.
 	first, end uint64
 }
 
-// subscribe registers a host's stream that continues at event index next. The caller must call unsubscribe when the
+// subscribe registers a host's stream, starting at the given event index. The caller must call unsubscribe when the
 // stream ends.
 func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscription, unsubscribe func()) {
 	w := &s.waker
@@ -71,7 +71,7 @@ func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscript
 	}
 }
 
-// skip advances next past the events that are known not to concern the host.
+// skip advances an event index past the events that are known not to concern the host.
 func (sub *subscription) skip(next uint64) uint64 {
 	sub.waker.mu.Lock()
 	defer sub.waker.mu.Unlock()
@@ -101,7 +101,7 @@ type audience struct {
 	hosts []statement.HostName
 }
 
-// wakeHosts follows the log from event next until ctx ends.
+// wakeHosts follows the audit log from the given index and wakes the affected hosts' streams, until ctx ends.
 func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 	for ctx.Err() == nil {
 		events, grown, err := s.readEvents(next)
@@ -124,8 +124,8 @@ func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 	}
 }
 
-// audiences returns the audience of each event. If a request is by label or is not in the state, its audience is all
-// hosts.
+// audiences returns the hosts that each event may concern. That is all hosts if the event's request selects hosts by
+// label or is not in the state.
 func (s *Server) audiences(ctx context.Context, events []event.Event) []audience {
 	found := make([]audience, len(events))
 	ofRequests := false
@@ -149,8 +149,8 @@ func (s *Server) audiences(ctx context.Context, events []event.Event) []audience
 	return found
 }
 
-// wake wakes one audience for each event starting at w.next, and all hosts for any remaining events before end. It does
-// nothing if ctx has ended, because a new wakeHosts goroutine may have taken over.
+// wake wakes the hosts concerned by the events in [w.next, end). An event without an entry in audiences wakes all
+// hosts. It does nothing if ctx has ended, because a new wakeHosts goroutine may have taken over.
 func (w *hostWaker) wake(ctx context.Context, audiences []audience, end uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -22,7 +22,7 @@ import (
 // opens. The host names only the issuer. The address comes from the current policy, so the tunnel cannot lead anywhere
 // else.
 
-// Limits of key pipes.
+// Limits on the tunnels through which hosts fetch identity provider keys.
 const (
 	maxKeyPipes     = 128 // concurrent pipes; this also paces a fleet that fetches all at once
 	keyPipeWeight   = 20  // cost in a ratelimit.Limiter: a burst of 30 per host, then one every 2 s

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// askForLinks sets Reaches for the brokers that answer. Followers need only the leader, so a broken link between two of
-// them would otherwise show only when the leader fails.
+// askForLinks asks each reachable broker which others it can connect to, and sets its Reaches field. A broken link
+// between two followers would otherwise show only when the leader fails.
 func (s *Server) askForLinks(ctx context.Context, doc *policy.Document, cluster api.Cluster) {
 	if s.peers == nil || len(doc.Brokers) == 1 {
 		return

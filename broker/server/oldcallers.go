@@ -19,9 +19,9 @@ func knownRules(r *http.Request) int {
 	return rules
 }
 
-// forRules returns a response without the fields that are too new for the client, because releases up to 0.4.0 refuse
-// unknown fields. Such a field has the tag since:"N", where N is the rules version of the first release that can read
-// it, and must be omitted from JSON when it is empty.
+// forRules removes the response fields that are too new for the client, because releases up to 0.4.0 refuse unknown
+// fields. A field tagged since:"N" is sent only to clients that know rules version N. Such a field must be omitted from
+// JSON when empty.
 func forRules[Answer any](answer Answer, rules int) Answer {
 	if rules >= event.Rules {
 		return answer
@@ -55,7 +55,7 @@ func withoutNewerFields(value reflect.Value, rules int) reflect.Value {
 		}
 	case reflect.Struct:
 		for field, content := range result.Fields() {
-			since, _ := strconv.Atoi(field.Tag.Get("since")) // 0 without the tag
+			since, _ := strconv.Atoi(field.Tag.Get("since")) // 0 if the field has no "since" tag
 			if since > rules {
 				content.SetZero()
 			} else if field.IsExported() {

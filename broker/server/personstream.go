@@ -20,7 +20,7 @@ type personReader struct {
 	// session.
 	opened  statement.Time
 	now     func() statement.Time
-	log     func(index uint64) ([][]byte, uint64, <-chan struct{}, error) // Server.eventsOrKept
+	log     func(index uint64) ([][]byte, uint64, <-chan struct{}, error) // reads the audit log; set to Server.eventsOrKept
 	signer  fsm.Signer
 	doc     *policy.Document // the policy at the last checkAccess
 	auditor bool

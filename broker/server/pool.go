@@ -31,8 +31,8 @@ func (s *Server) DropSilentHosts(ctx context.Context) {
 	}
 }
 
-// lookForPoolHosts adds pause to the silence of each unresponsive pool host, and removes those that reach their pool's
-// limit. It returns the new silences and the pause before the next check.
+// lookForPoolHosts adds the last interval to each unresponsive pool host's time of silence. It removes the hosts that
+// reach their pool's limit. It returns the updated times and the interval until the next check.
 func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause time.Duration) (silences, time.Duration) {
 	s.lastSeen.forgetPoolHosts(s.member.Chain().Current(), s.now().Add(-statement.MaxPoolToken))
 	doc, hosts := s.poolHostsAsLeader(ctx)
@@ -68,8 +68,8 @@ func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause ti
 	return now, shortest.Std() / poolRounds
 }
 
-// forgetPoolHosts deletes the pool hosts that were last seen before oldest. Pools keep creating new host names, so the
-// map would otherwise grow for ever.
+// forgetPoolHosts deletes the pool hosts that were last seen before the given time. Pools keep creating new host names,
+// so the map would otherwise grow for ever.
 func (s *lastSeen) forgetPoolHosts(doc *policy.Document, oldest statement.Time) {
 	if len(doc.Pools) == 0 {
 		return

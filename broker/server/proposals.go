@@ -9,7 +9,8 @@ import (
 // proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures, and when the current one
 // arrived.
 func (s *Server) proposals(a personRead) (any, error) {
-	mayBlock := a.doc.Blocker(a.person) || a.doc.MayBe(statement.Operator, a.person) // a block covers proposed keys too
+	// Whoever may block a user needs to see the proposal, because a block also covers the user's proposed keys.
+	mayBlock := a.doc.Blocker(a.person) || a.doc.MayBe(statement.Operator, a.person)
 	if !a.seesAllHosts() && !mayBlock {
 		return nil, broker.Refusef(broker.Denied, "ask a steward", "%s is not an operator, an auditor or a steward", a.person)
 	}

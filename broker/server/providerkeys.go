@@ -33,7 +33,8 @@ const (
 	keysAskedEvery = time.Minute     // interval between such fetches after the burst
 )
 
-// Limits on messages that wait for a key fetch. They hold slots that messages signed with listed keys also need.
+// Limits on SSO messages that wait for the provider's keys. While waiting, they occupy slots that non-SSO messages also
+// need.
 const (
 	keysWaitTimeout = 2 * time.Second // shorter than a follower's timeout for the leader
 	maxKeysWaiters  = maxFiling / 4
@@ -41,7 +42,7 @@ const (
 
 // providers tracks the leader's fetches of identity provider keys. Only FetchProviderKeys starts a fetch.
 type providers struct {
-	wake    chan struct{} // a fetch has become due
+	wake    chan struct{} // signals that a fetch has become due
 	waiters atomic.Int32
 
 	mu      sync.Mutex // guards sources and their fields; never held during a call
@@ -102,7 +103,8 @@ func (s *Server) FetchProviderKeys(ctx context.Context) {
 	}
 }
 
-// start forgets the sources that are not in named. It marks those that are due as running, and returns them.
+// start marks the key sources that are due for a fetch as running, and returns them. It forgets any source that is not
+// in the given set.
 func (p *providers) start(named map[policy.KeySource]bool, now statement.Time) map[policy.KeySource]*keySource {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,15 +165,15 @@ func (s *Server) FailingIssuers() map[statement.IssuerName]bool {
 	return failing
 }
 
-// withProviderKeys calls try, which identifies the signer of a message. If no known key signed the message's SSO token,
-// it has the leader fetch the provider's keys, and calls try again.
+// withProviderKeys calls try(), which identifies the signer of a message. If the message's SSO token was signed by an
+// unknown key, the leader fetches the provider's keys and try() runs again.
 func (s *Server) withProviderKeys(ctx context.Context, o statement.Opened, try func() error) error {
 	err := try()
 	if !errors.Is(err, idtoken.ErrNoKey) {
 		return err
 	}
 	signIn := o.Body.Header().SignIn
-	token, _ := idtoken.Parse(signIn.Token) // cannot fail, because try has already parsed the token
+	token, _ := idtoken.Parse(signIn.Token) // cannot fail, because try() has already parsed the token
 	unfetched := s.askLeaderForKeys(ctx, signIn.Issuer, token.Time("iat"))
 	if err = try(); errors.Is(err, idtoken.ErrNoKey) { // retry even after an error: another fetch may have brought the key
 		return cmp.Or(unfetched, err)
@@ -205,8 +207,7 @@ func (s *Server) peerProviderKeys(_ http.ResponseWriter, r *http.Request) (any, 
 	return struct{}{}, s.awaitKeys(r.Context(), statement.IssuerName(r.PathValue("issuer")), statement.Time(issued))
 }
 
-// awaitKeys waits until the audit log has keys of the issuer that were fetched after a token was issued, or returns why
-// that failed.
+// awaitKeys waits until the issuer's keys in the audit log were fetched more recently than a token's issue time.
 func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issued statement.Time) error {
 	from := s.member.Chain().Current().Issuers[name].KeySource()
 	if from.URL == "" {

@@ -17,17 +17,18 @@ import (
 
 // personRead is an authenticated user's API call, with the state from which to answer it.
 type personRead struct {
-	state   *fsm.State
-	doc     *policy.Document // see fsm.State.ChainFor
-	now     statement.Time
-	person  statement.Person // for lookups in doc; use signer to decide what the user owns
+	state *fsm.State
+	doc   *policy.Document // the policy as it applies to this caller; see fsm.State.ChainFor
+	now   statement.Time
+	// Use this name only for policy lookups. Ownership is decided by the signer field.
+	person  statement.Person
 	signer  fsm.Signer
 	request *http.Request
 
 	byPasskey bool // the mobile approval server is calling for the user; see passkeyRoutes
 }
 
-// read returns a handler that authenticates the user and calls answer while it holds the state's lock.
+// read returns a handler that authenticates the user, and runs the callback under the state's lock.
 func (s *Server) read(answer func(personRead) (any, error)) handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		var body any
@@ -42,7 +43,7 @@ func (s *Server) read(answer func(personRead) (any, error)) handler {
 	}
 }
 
-// readAsCaller authenticates the user who signed a read, and calls look while it holds the state's lock.
+// readAsCaller authenticates the user who signed an API call, and runs the callback under the state's lock.
 func (s *Server) readAsCaller(r *http.Request, look func(personRead) error) error {
 	shown, err := s.openRead(r)
 	if err != nil {
@@ -54,8 +55,8 @@ func (s *Server) readAsCaller(r *http.Request, look func(personRead) error) erro
 	})
 }
 
-// afterUnlock is an answer that read computes after it has released the state's lock, so that decisions do not wait for
-// it. It may use an fsm.HostList and the policy, but not personRead.state.
+// afterUnlock computes a response after Server.read has released the state's lock, so that it does not delay decisions.
+// It may use an fsm.HostList and the policy, but not personRead.state.
 type afterUnlock func() (any, error)
 
 // packedAtOnce limits a response to about as many revisions as a client can verify in a few seconds, so that it can

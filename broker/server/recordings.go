@@ -67,8 +67,9 @@ func (s *Server) withPieces(handle handler) handler {
 	}
 }
 
-// putPiece stores a recording chunk, if the calling host is enrolled, signed it and is named in it. It does not check
-// whether the session should have been recorded, because readers compare chunks with the audit log.
+// putPiece stores a recording chunk. The caller must be the enrolled host that signed the chunk and is named in its
+// header. putPiece does not check whether the session should have been recorded, because readers compare chunks with
+// the audit log.
 func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	key, _ := hostKey(r)
 	var host fsm.EnrolledHost
@@ -110,7 +111,8 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 	body, err := io.ReadAll(r.Body)
-	if err != nil { // not Invalid, or the host would discard a chunk because of a slow network
+	// Do not return broker.Invalid, which would make the host discard the chunk just because the network was slow.
+	if err != nil {
 		return recordingstore.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the "+
 			"recording chunk: %w", err)
 	}
@@ -254,7 +256,9 @@ func (s *Server) keepPieces(ctx context.Context) error {
 
 	isAlone := len(s.member.Chain().Current().Brokers) == 1
 	if isAlone && agreed.Sub(statement.Time(s.lastReadAt.Load())) > statement.Day {
-		return nil // a lone broker's clock may have jumped, and no user's read has confirmed it for a day
+		// Delete nothing. A single broker's clock may have jumped, and no signed API call has confirmed the time for a
+		// day.
+		return nil
 	}
 	return cmp.Or(s.pieces.Store.Expire(ctx, keep, longest, agreed), s.pieces.Repair(ctx))
 }

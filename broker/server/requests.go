@@ -21,7 +21,7 @@ func (a personRead) concerns(r fsm.Request) bool {
 	return fsm.MaySee(a.doc, &r, a.signer)
 }
 
-// concerning returns the requests that the caller may see and for which keep is true, newest first.
+// concerning returns the requests that the caller may see and that pass the filter, newest first.
 func (a personRead) concerning(keep func(fsm.Request) bool) []fsm.Request {
 	found := a.state.RequestsWhere(func(r *fsm.Request) bool { return keep(*r) && a.concerns(*r) })
 	slices.Reverse(found)
@@ -78,7 +78,7 @@ func inbox(a personRead) ([]fsm.Request, error) {
 	return found, nil
 }
 
-// requests returns a handler that lists the requests that find selects. It adds details from the audit log after
+// requests returns a handler that lists the requests selected by find(). It adds details from the audit log after
 // releasing the state's lock.
 func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -98,7 +98,8 @@ func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler 
 			return nil, err
 		}
 
-		_ = s.updateHistory(r.Context()) // on error, the newest requests only lack their hints from the history
+		// An error only means that the newest requests are shown without details from the history.
+		_ = s.updateHistory(r.Context())
 		for i, one := range found {
 			s.addHistory(&answer.Requests[i], one)
 		}

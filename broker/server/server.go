@@ -32,8 +32,8 @@ import (
 
 // Cluster is what this package needs of the cluster. Its methods may be called concurrently.
 type Cluster interface {
-	// Propose has the cluster decide a command, to which it adds its own time. A refusal is a *broker.Error. After
-	// Unavailable the outcome is unknown, and proposing the same command again is harmless.
+	// Propose timestamps a command and submits it to the cluster. A refusal is a *broker.Error. After an Unavailable
+	// error the outcome is unknown, and proposing the same command again is harmless.
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
 	// ReadLinearizable calls fn with a state that has everything acknowledged before the call, or fails with
 	// Unavailable. fn must not keep the state.
@@ -59,27 +59,28 @@ type Cluster interface {
 
 // Peer is what this package additionally needs in a cluster of several brokers.
 type Peer interface {
-	// Leader returns the leader's entry in the policy; own reports that it is this broker. Without a leader it waits a
-	// moment for one, then fails with Unavailable.
+	// Leader returns the leader's entry in the policy, and whether this broker is the leader. If there is no leader, it
+	// waits briefly and then fails with Unavailable.
 	Leader(ctx context.Context) (leader policy.Broker, own bool, err error)
-	// ReadLinearizableAsLeader is Cluster.ReadLinearizable on the leader, and fsm.ErrNotLeader on any other broker.
+	// ReadLinearizableAsLeader is like Cluster.ReadLinearizable, but returns fsm.ErrNotLeader on a follower.
 	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
 }
 
 // Deadlines and limits for one caller.
 const (
-	headerTimeout   = 5 * time.Second
-	readTimeout     = 15 * time.Second
-	writeTimeout    = 30 * time.Second
-	idleTimeout     = 80 * time.Second // hosts verify the audit log about every 65 s, and then need no handshake
+	headerTimeout = 5 * time.Second
+	readTimeout   = 15 * time.Second
+	writeTimeout  = 30 * time.Second
+	// idleTimeout lets hosts reuse their connection, since they verify the audit log about every 65 s.
+	idleTimeout     = 80 * time.Second
 	shutdownTimeout = 5 * time.Second
 	// finishTimeout is how long running requests get to finish at shutdown. They are then refused, and clients try
 	// another broker.
 	finishTimeout = 500 * time.Millisecond
 	maxHeader     = 56 << 10 // in bytes; enough for two signed messages in base64
 	maxFiling     = 128      // signed messages that are verified and decided at once
-	maxLarge      = 4        // the same for messages so large that they can only be a policy
-	maxReporting  = 32       // the same for host reports, which have their own slots
+	maxLarge      = 4        // concurrent messages so large that they can only be a policy
+	maxReporting  = 32       // concurrent host reports, which have their own slots
 )
 
 // Config is what a server needs.
@@ -133,8 +134,8 @@ type Server struct {
 	malformed    atomic.Uint64
 	lastReadAt   atomic.Int64 // when a user's signed read last showed that this broker's clock was right
 	streams      streamCounts
-	streamTurns  streamTurns // for sending frames
-	stateTurns   streamTurns // for reading states, which must not delay heartbeats
+	streamTurns  streamTurns // paces the sending of frames to hosts
+	stateTurns   streamTurns // paces the reading of host states separately, so that heartbeats are not delayed
 	hostStreams  hostStreams
 	hostStates   hostStates
 	waker        hostWaker
@@ -143,11 +144,11 @@ type Server struct {
 	encoded      encodedPolicies
 	knownKeys    ratelimit.Limiter // for the keys of users and hosts
 	endKeys      ratelimit.Limiter // for users' messages that remove access, so that other traffic cannot block them
-	unknownKeys  ratelimit.Limiter // for all other keys, so that made-up keys can fill only this limiter
+	unknownKeys  ratelimit.Limiter // for unknown keys, so that made-up keys cannot fill the other limiters
 	signedIn     ratelimit.Limiter // for SSO users and workload identities, regardless of key
 	signedInEnds ratelimit.Limiter // like endKeys, for SSO users and workload identities
 	poolNetworks ratelimit.Limiter // enrolments in pools, by IPv6 /64
-	refusals     ratelimit.Limiter // see refusalSender
+	refusals     ratelimit.Limiter // for logged refusals of SSO users who are blocked or have no rights
 	refusalSums  refusalSums
 	providers    providers
 	lastSeen     lastSeen
@@ -280,7 +281,8 @@ func (s *Server) handlers() map[string]handler {
 	}
 }
 
-// readState calls ask with a linearizable view of the state. It returns the error of the read, or else that of ask.
+// readState runs the callback with a linearizable view of the state. It returns the read's error, or else the
+// callback's.
 func (s *Server) readState(ctx context.Context, ask func(*fsm.State) error) error {
 	var refused error
 	err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) { refused = ask(state) })
@@ -335,7 +337,8 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 
 	close(s.stopping)
 	unused.close()
-	defer time.AfterFunc(finishTimeout, abandon).Stop() // a request that waits for a leader may never get one here
+	// Cancel unfinished requests, because they may be waiting for a leader that never appears.
+	defer time.AfterFunc(finishTimeout, abandon).Stop()
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if err := server.Shutdown(wait); err != nil {

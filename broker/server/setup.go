@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/api"
 )
 
-// setup answers GET /v1/setup, which tells the holder of this broker's join code which deployment has used it. It works
-// without a leader, because a broker that has not joined its cluster yet has none.
+// setup answers GET /v1/setup. It tells whoever holds this broker's join code which deployment the broker belongs to.
+// It works without a leader, because the broker may not have joined its cluster yet.
 func (s *Server) setup(http.ResponseWriter, *http.Request) (any, error) {
 	own := s.ownStatus()
 	return api.Setup{Name: own.Name, Identity: own.Identity, CA: own.CA, Log: own.Log,

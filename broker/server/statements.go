@@ -294,9 +294,8 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 		"%s lasts until %s and cannot be reviewed before it ends", review.Grant, r.Grant.Until)
 }
 
-// policyKeys returns the keys of stewards and custodians in the newest revision and the one before. The earlier keys
-// are included because their owners may resubmit the newest revision after a lost response, or submit one that lost the
-// race for its number.
+// policyKeys returns the keys of stewards and custodians in the last two policy revisions. The older revision's keys
+// are needed when a signer retries after a lost response, or loses a race with another revision.
 func policyKeys(chain policy.Chain) []statement.Key {
 	var keys []statement.Key
 	for _, doc := range []*policy.Document{chain.Current(), chain.Until(chain.Ref().Revision - 1).Current()} {

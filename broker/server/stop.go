@@ -9,13 +9,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// lostStopTime is how long after a restore brokers accept a stop for a revision that they never saw. Hosts submit the
-// revisions that the backup lacked as soon as they reconnect.
+// lostStopTime is how long after a restore a steward may stop (cancel) a policy revision that the brokers never saw.
+// Hosts submit the revisions that the backup lacked as soon as they reconnect.
 const lostStopTime = statement.Day
 
-// checkStop refuses a stop unless it names the stewards' revision that is waiting. Otherwise one steward could cancel a
-// recovery by custodians, or keep using up the next revision number before anybody else can. The state machine cannot
-// check this, because it must accept earlier stops when a cluster is founded or restored.
+// checkStop checks a "stop", with which one steward cancels a waiting policy revision. The stop must name the waiting
+// revision, and stewards must have signed that revision. Otherwise one steward could cancel a recovery by custodians,
+// or keep using up the next revision number.
+//
+// The state machine cannot check this, because it must accept earlier stops when a cluster is founded or restored.
 func (s *Server) checkStop(ctx context.Context, command fsm.Command) error {
 	if command.Kind != fsm.AdoptPolicy {
 		return nil

@@ -113,8 +113,8 @@ type streamReader interface {
 	name() string
 	// checkAccess returns an error if the reader has no access in this state. It is called before every batch.
 	checkAccess(*fsm.State) error
-	// openingFrames returns frames that bring the reader up to date without replaying events. seen is the number of
-	// events that it has already seen.
+	// openingFrames returns frames that bring the reader up to date without replaying events, given how many events it
+	// has already seen.
 	openingFrames(state *fsm.State, seen uint64) []api.Frame
 	// canResume reports whether to replay this number of missed events instead of sending openingFrames.
 	canResume(events uint64) bool
@@ -123,11 +123,11 @@ type streamReader interface {
 	// frames converts consecutive events to frames, using a state that includes those events. It runs under the state's
 	// lock, so it must not read the log. If it needs to, it returns errReadLog and is called again after readLog.
 	frames(*fsm.State, []event.Event) ([]api.Frame, error)
-	// readLog reads what frames needs from the log, without holding the state's lock.
+	// readLog reads what the frames method needs from the audit log, without holding the state's lock.
 	readLog(context.Context) error
 }
 
-// errReadLog is returned by frames when readLog must be called first.
+// errReadLog is returned by streamReader.frames when readLog must be called first.
 var errReadLog = errors.New("the log has to be read first")
 
 // watch streams frames until the reader disconnects, is too slow, or may no longer read.
@@ -139,7 +139,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
 	return nil, s.serveStream(w, r, who, func() {})
 }
 
-// serveStream streams frames to a reader. It calls admitted after authorising the reader and before the first frame.
+// serveStream streams frames to a reader. It calls admitted() after authorising the reader and before the first frame.
 func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamReader, admitted func()) error {
 	after, given, err := number(r, "after")
 	if err != nil {
@@ -212,7 +212,7 @@ func (s *Server) watcher(r *http.Request) (streamReader, error) {
 	return &personReader{read: shown, opened: s.now(), now: s.now, log: s.eventsOrKept}, nil
 }
 
-// stream is one open watch.
+// stream is one open watch stream to a user or host.
 type stream struct {
 	server   *Server
 	reader   streamReader
@@ -222,9 +222,9 @@ type stream struct {
 	copyAt   chan netip.Addr // receives the address of a clone of the host; nil for users
 	blocks   *blockFeed      // nil for users, and for hosts before 0.3.0
 	wakes    *subscription   // nil for users, whose streams examine every event
-	turns    streamTurns     // nil for users
+	turns    streamTurns     // paces hosts' streams; nil for users
 	lastView stateView
-	sentView stateView // the newest view whose events have all been sent
+	sentView stateView // the newest read of the state whose events have all been sent
 
 	knownRules int // the newest rules version that the reader supports
 }

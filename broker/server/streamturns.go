@@ -10,8 +10,8 @@ const streamsAtOnce = 32
 // A garbage collection makes that worse, because each goroutine must do a share of it before it can allocate.
 type streamTurns chan struct{}
 
-// wait returns after the goroutines that can already run have had their turn. It holds nothing afterwards, so a slow
-// host delays no other. A nil streamTurns does not wait.
+// wait yields to the goroutines that are already runnable. It holds no slot once it returns, so a slow host does not
+// delay others. A nil streamTurns does not wait.
 func (t streamTurns) wait() {
 	if t == nil {
 		return

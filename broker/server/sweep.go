@@ -24,15 +24,15 @@ const compareAfter = 1000
 // Sweep runs on the leader. It logs the expiry of grants and requests, and has the brokers compare their states. It
 // proposes nothing when there is nothing to log, so an idle cluster writes nothing.
 //
-// Access does not depend on it to expire, because certificates and hosts enforce the window themselves. Without it,
-// only the events would be missing.
+// Access expires even if Sweep does not run, because certificates and hosts enforce the window themselves. Only the
+// audit log events would be missing.
 type Sweep struct {
 	Cluster Leader
 	Now     func() statement.Time
 	Every   time.Duration // the interval between sweeps, typically a few seconds
 	Log     *slog.Logger
 
-	compared uint64 // index at the last comparison
+	compared uint64 // the event index at which brokers last compared their states
 }
 
 // Run sweeps at every interval until ctx ends.

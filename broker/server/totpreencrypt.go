@@ -126,8 +126,8 @@ func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte
 	return event.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
 }
 
-// askToReseal asks each broker in turn to re-encrypt a user's TOTP secret. It deletes unresponsive brokers from
-// answering, so that a dead broker costs one timeout in total and not one for each user.
+// askToReseal tries the brokers one by one until one re-encrypts a user's TOTP secret. It deletes unresponsive brokers
+// from the map, so that a dead broker costs one timeout in total instead of one per user.
 func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 	answering map[statement.BrokerName]policy.Broker, of statement.Person) (event.ResealedSeed, error) {
 	for _, name := range slices.Sorted(maps.Keys(answering)) {

@@ -7,8 +7,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Open is OpenAs for a statement of any kind but policy. It is for brokers and for readers of the audit log, which take
-// whatever kind comes. Code that expects one kind uses OpenAs, so that no other kind's decoder sees the bytes.
+// Open is like OpenAs, but accepts any kind of statement except a policy. It is for brokers and readers of the audit
+// log. Code that expects one kind uses OpenAs, so that no other kind's decoder sees the bytes.
 func Open(p Proof) (Opened, error) { return openCached(p, decodeAny) }
 
 // decodeAny reads a payload as the kind that it names.

@@ -9,11 +9,11 @@ import (
 const ArchiveStep = 256
 
 // Archive is an operator's statement that the oldest events of the audit log have been archived and read back, so that
-// brokers may drop them. Brokers accept it under rules 6 and later.
+// brokers may drop them. It requires rules version 6.
 type Archive struct {
 	Head      `json:",embed"`
 	Size      uint64 `json:"size"`      // how many events; a multiple of ArchiveStep
-	Root      Hash   `json:"root"`      // root of the Merkle tree of these events
+	Root      Hash   `json:"root"`      // Merkle tree root of the archived events
 	Until     Time   `json:"until"`     // time of the last archived event
 	Carryover Hash   `json:"carryover"` // hash of the archive snapshot; see broker/audit/archive/carryover
 }

@@ -19,7 +19,7 @@ type Routine struct {
 	Why     string     `json:"why,omitzero"`
 	Command string     `json:"command,omitzero"`
 	Anchor  *Anchor    `json:"anchor,omitzero"`
-	Extra   Extra      `json:"extra,omitzero"` // from rules 7 on
+	Extra   Extra      `json:"extra,omitzero"` // requires rules version 7
 }
 
 // IsRoutine reports whether reports of this kind may be batched. Such reports never affect the brokers' decisions.

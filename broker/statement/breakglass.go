@@ -8,8 +8,8 @@ import (
 )
 
 // This file validates the reports of break-glass sessions ("entries"): logins without a grant, either with the
-// custodians' keys or at the console. Brokers accept these reports under rules 5 and later. A host keeps them on disk
-// until a broker tells it that those rules are in force.
+// custodians' keys or at the console. These reports require rules version 5. A host keeps them on disk until a broker
+// says that this version is in force.
 
 // maxEntered limits the items in an "entered" report, because brokers keep them until the break-glass session is
 // reviewed.
@@ -18,10 +18,10 @@ const maxEntered = 20
 // Prefixes of the items in break-glass reports. Brokers of every release refuse other prefixes, so the text must not
 // change.
 const (
-	ItemCustodian = "custodian: " // in "entered": NAME: FINGERPRINT of a key that sshd accepted
-	ItemTTY       = "tty: "       // in "entered": the terminal at which root logged in
-	ItemRecording = "recording: " // in "left": PATH: HASH of one sudo recording
-	ItemMissing   = "missing: "   // in both: information that the host should have but does not
+	ItemCustodian = "custodian: " // precedes "NAME: FINGERPRINT" of an accepted key, in a HostEntered report
+	ItemTTY       = "tty: "       // precedes the terminal of a root login, in a HostEntered report
+	ItemRecording = "recording: " // precedes "PATH: HASH" of a sudo recording, in a HostLeft report
+	ItemMissing   = "missing: "   // precedes information that the host lacks, in HostEntered or HostLeft
 )
 
 // Values of Service in break-glass reports. serviceAgent is used for drills, and to report a gap in the host's files of

@@ -4,7 +4,7 @@ package statement
 // allows brokers to issue one for that key.
 type Certificate struct {
 	Head  `json:",embed"`
-	Grant string `json:"grant"` // g-<stem>
+	Grant string `json:"grant"` // the full grant ID, starting with "g-"
 	Key   Key    `json:"key"`
 }
 

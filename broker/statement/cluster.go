@@ -19,10 +19,10 @@ const (
 type Cluster struct {
 	Head   `json:",embed"`
 	Action ClusterChange `json:"action"`
-	Broker BrokerName    `json:"broker,omitzero"` // required for add and remove
-	// Disk is required for add. It is also required for remove, except for a founding broker's original disk.
+	Broker BrokerName    `json:"broker,omitzero"` // required for AddBroker and RemoveBroker
+	// Disk is required for AddBroker. RemoveBroker requires it too, except for a founding broker's original disk.
 	Disk     Disk   `json:"disk,omitzero"`
-	Watching bool   `json:"watching,omitzero"` // for add: the broker replicates but does not vote
+	Watching bool   `json:"watching,omitzero"` // for AddBroker: the broker replicates but does not vote
 	Rules    int    `json:"rules,omitzero"`    // for SetRulesVersion: the new version, at least 2
 	Reason   string `json:"reason,omitzero"`
 }
@@ -60,7 +60,7 @@ func (c Cluster) check() error {
 	}
 }
 
-// maxRules is far above any real version.
+// maxRules is a sanity limit, far above any real rules version.
 const maxRules = 1 << 20
 
 func (c Cluster) checkNoRules() error {

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Drill says that these custodians are about to test break-glass on a host. Brokers accept it under rules 6 and later.
-// It gives no access: it only changes the alerts that the drill raises.
+// Drill announces that the listed custodians are about to test break-glass access on a host. It gives no access, and
+// only changes the alerts that the test raises. It requires rules version 6.
 type Drill struct {
 	Head       `json:",embed"`
 	On         HostName `json:"on"`

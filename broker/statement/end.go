@@ -18,8 +18,8 @@ const (
 // End ends access. It names exactly one of Request and Grant.
 type End struct {
 	Head    `json:",embed"`
-	Request string `json:"request,omitzero"` // r-<stem>, with Withdraw
-	Grant   string `json:"grant,omitzero"`   // g-<stem>, with Return and Revoke
+	Request string `json:"request,omitzero"` // the full request ID; set for Withdraw
+	Grant   string `json:"grant,omitzero"`   // the full grant ID; set for Return and Revoke
 	How     How    `json:"how"`
 	Reason  string `json:"reason,omitzero"`
 }

@@ -11,8 +11,8 @@ type Enrolment struct {
 	Head      `json:",embed"`
 	Token     Proof `json:"token"`
 	MachineID Hash  `json:"machine_id"` // sha256 of /etc/machine-id's content without newline
-	Identity  Key   `json:"identity"`   // ssh-ed25519; from rules 6 on also ecdsa-sha2-nistp256
-	HostKeys  []Key `json:"host_keys"`  // sorted, unique, 1–8
+	Identity  Key   `json:"identity"`   // ssh-ed25519, or ecdsa-sha2-nistp256 since rules version 6
+	HostKeys  []Key `json:"host_keys"`  // 1–8 keys, sorted and unique
 }
 
 func (Enrolment) kind() Kind { return KindEnrolment }

@@ -13,12 +13,13 @@ import (
 // maxExtra is the size limit of an Extra, in bytes.
 const maxExtra = 2048
 
-// Extra holds further fields of a report or a restore, so that a later release can add one without new rules. It is a
-// JSON object with at least one member, in the canonical form of RFC 8785, or empty. Brokers accept it from rules 7.
+// Extra holds additional fields of a report or a restore, so that a later release can add a field without a new rules
+// version. It is either empty, or a non-empty JSON object in the canonical form of RFC 8785. It requires rules version
+// 7.
 //
-// Programs keep all of it, and ignore the members that they do not know. So a member must never affect access or any
-// other decision of the brokers, and a message must never be refused for what a member contains. Readers must also cope
-// without it: hosts leave it out under older rules.
+// Programs preserve the whole object, and ignore the members that they do not know. A member must therefore never
+// affect access or any other decision of the brokers, or cause a message to be refused. Readers must cope with a
+// missing Extra, because hosts omit it under older rules versions.
 type Extra string
 
 // MarshalJSON writes the object itself.

@@ -8,23 +8,23 @@ import (
 // MaxSealed is the maximum size of an encrypted TOTP seed, in bytes.
 const MaxSealed = 16 << 10
 
-// FactorChange says what a factor statement changes.
+// FactorChange says how a Factor message changes a user's TOTP enrolment.
 type FactorChange string
 
 // The possible changes to a user's TOTP enrolment.
 const (
 	EnrolFactor FactorChange = "enrol" // sets a new seed for the signer
-	ResetFactor FactorChange = "reset" // an operator removes Of's seed, so that Of can enrol again
+	ResetFactor FactorChange = "reset" // an operator removes a user's seed, so that the user can enrol again
 )
 
 // Factor enrols or resets a user's TOTP seed.
 type Factor struct {
 	Head   `json:",embed"`
 	Action FactorChange `json:"action"`
-	Sealed []byte       `json:"sealed,omitempty"` // with enrol: seed and recovery codes in an age file for the brokers
-	First  string       `json:"first,omitzero"`   // with enrol: a code of the new seed
-	Code   string       `json:"code,omitzero"`    // with enrol: a code of the seed it replaces, or a recovery code
-	Of     Person       `json:"of,omitzero"`      // with reset
+	Sealed []byte       `json:"sealed,omitempty"` // for EnrolFactor: the seed and recovery codes, age-encrypted
+	First  string       `json:"first,omitzero"`   // for EnrolFactor: a TOTP code from the new seed
+	Code   string       `json:"code,omitzero"`    // for EnrolFactor: a code from the old seed, or a recovery code
+	Of     Person       `json:"of,omitzero"`      // for ResetFactor: the user whose seed is removed
 	Reason string       `json:"reason,omitzero"`
 }
 
@@ -58,10 +58,11 @@ func (f Factor) check() error {
 // Review records that somebody checked what was done under an emergency grant or during a break-glass session. It names
 // exactly one of Grant and Entry.
 type Review struct {
-	Head   `json:",embed"`
-	Grant  string          `json:"grant,omitzero"` // g-<stem>
-	Entry  Hash            `json:"entry,omitzero"` // hash of the session's report, or SumOfBreakglass if Span is set
-	Span   *BreakglassSpan `json:"span,omitzero"`  // from rules 6 on: reviews several break-glass sessions at once
+	Head  `json:",embed"`
+	Grant string `json:"grant,omitzero"` // the full grant ID
+	Entry Hash   `json:"entry,omitzero"` // hash of the session's report, or SumOfBreakglass if Span is set
+	// Span reviews several break-glass sessions at once. It requires rules version 6.
+	Span   *BreakglassSpan `json:"span,omitzero"`
 	Reason string          `json:"reason"`
 }
 

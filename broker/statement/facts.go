@@ -6,24 +6,25 @@ import (
 	"slices"
 )
 
-// From rules 7, reports have structured fields for facts that earlier releases encoded in sentences. Why and Items
-// remain for human readers. Code should use the methods in this file, which read the field if it is set, and otherwise
-// parse the sentence (sentences.go).
+// Since rules version 7, reports have structured fields for facts that earlier releases encoded in sentences.
+// Report.Why and Report.Items remain for human readers. Code should use the methods in this file, which read the field
+// if it is set, and otherwise parse the sentence (sentences.go).
 
 // Order marks a report that was sent out of chronological order.
 type Order string
 
-// The closed set of orders.
+// The ways in which a report can be out of order.
 const (
-	Ahead    Order = "ahead"     // the host sent it before reports of earlier events
+	Ahead    Order = "ahead"     // the report was sent before reports of earlier events
 	CaughtUp Order = "caught-up" // repeats a GrantEnded report that was sent ahead, once the backlog has been sent
 )
 
-// IsAhead reports whether the host sent this report before reports of earlier events. Before rules 7, only a GrantEnded
-// report can be marked this way.
+// IsAhead reports whether the host sent this report before reports of earlier events. Before rules version 7, only a
+// GrantEnded report can be marked this way.
 func (r Report) IsAhead() bool { return r.order() == Ahead }
 
-// IsEndAhead reports whether a grant is over on the host, and more of its reports may come.
+// IsEndAhead reports whether r says that a grant has ended, but was sent ahead of earlier reports that may still
+// arrive.
 func (r Report) IsEndAhead() bool { return r.What == GrantEnded && r.IsAhead() }
 
 // IsCaughtUp reports whether this repeats a GrantEnded report that was sent ahead, to confirm that all earlier reports
@@ -57,13 +58,13 @@ func (r Report) ClockSkew() (skew Seconds, found bool) {
 	return parseSkew(r.Items)
 }
 
-// HasFields reports whether the report has a field that brokers accept only from rules 7.
+// HasFields reports whether the report has a field that requires rules version 7.
 func (r Report) HasFields() bool {
 	return r.Order != "" || r.Residue != nil || r.Skew != 0 || r.Extra != "" ||
 		slices.ContainsFunc(r.Batch, func(one Routine) bool { return one.Extra != "" })
 }
 
-// WithFields returns the report as it is sent under rules 7, with a field for each of its facts.
+// WithFields returns the report with the structured fields of rules version 7 filled in.
 func (r Report) WithFields() Report {
 	skew, _ := r.ClockSkew()
 	r.Order = r.order()
@@ -74,8 +75,8 @@ func (r Report) WithFields() Report {
 	return r
 }
 
-// WithoutFields returns the report in the form that release 0.3.0 reads. Hosts keep reports on disk in this form, and
-// send it under older rules. Only what Why and Items say remains.
+// WithoutFields returns the report in the form that release 0.3.0 reads, which keeps only the facts written in r.Why
+// and r.Items. Hosts store reports in this form, and send it before rules version 7.
 func (r Report) WithoutFields() Report {
 	if r.What == GrantEnded && r.Order != "" {
 		r.Why = withOrder(r.Why, r.Order)

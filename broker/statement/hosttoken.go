@@ -11,15 +11,17 @@ type HostToken struct {
 	Head      `json:",embed"`
 	Name      HostName          `json:"name"`
 	Labels    map[string]string `json:"labels"`
-	Addresses []string          `json:"addresses"` // what ssh clients dial, sorted, unique
+	Addresses []string          `json:"addresses"` // the addresses that ssh clients dial; sorted and unique
 	Key       Key               `json:"key"`       // ssh-ed25519, one-time
 	Expires   Time              `json:"expires"`
 
-	// From rules 6 on. The pool's key or workload identity signs such a token instead of an operator.
+	// Pool is set for a pool host, whose token is signed by the pool's key or workload identity instead of an operator.
+	// It requires rules version 6.
 	Pool     PoolName `json:"pool,omitzero"`
-	Admitted Time     `json:"admitted,omitzero"` // see AdmittedAt
+	Admitted Time     `json:"admitted,omitzero"` // when the machine got its first token; see AdmittedAt
 
-	// From rules 8 on: the path from this token to the root that its operator signed. See BatchTokens.
+	// Batch is the Merkle path from this token to the root that the operator signed (see BatchTokens). It requires
+	// rules version 8.
 	Batch []Hash `json:"batch,omitempty"`
 }
 
@@ -37,7 +39,7 @@ func (t HostToken) check() error {
 	)
 }
 
-// MaxPoolToken is how long the token of a pool's host may be valid. Brokers remember for this long that it was used.
+// MaxPoolToken is the maximum lifetime of a pool host's token. Brokers remember a used token for this long.
 const MaxPoolToken = 7 * Day
 
 // AdmittedAt returns when the machine got its first token. Older requests for its host name are not valid on this

@@ -182,7 +182,7 @@ func checkRSA(public ssh.PublicKey) error {
 	return nil
 }
 
-// checkApplication accepts the applications that ssh-keygen makes: "ssh:" or "ssh:name".
+// checkApplication checks a security key's FIDO application string, which ssh-keygen sets to "ssh:" or "ssh:name".
 func checkApplication(application string) error {
 	if !strings.HasPrefix(application, "ssh:") || len(application) > 64 || !only(application, printable) {
 		return fmt.Errorf("application %.80q: expected ssh: followed by an optional short name", application)

@@ -13,7 +13,7 @@ type KeyType string
 // The closed set of key types.
 const (
 	Ed25519 KeyType = "ed25519"
-	ECDSA   KeyType = "ecdsa" // on P-256, for where FIPS forbids Ed25519
+	ECDSA   KeyType = "ecdsa" // P-256, for sites where FIPS forbids Ed25519
 )
 
 // Set parses a key type.

@@ -89,8 +89,8 @@ func parseInto[T any](into *T, text []byte, parse func(string) (T, error)) error
 	return nil
 }
 
-// matches reports whether s has at most limit bytes, starts with a character from the set first, and continues with
-// characters from the set rest.
+// matches reports whether s has the form [first][rest]*, where both arguments are sets of characters, and len(s) <=
+// limit.
 func matches(s, first, rest string, limit int) bool {
 	if s == "" || len(s) > limit || !strings.Contains(first, s[:1]) {
 		return false
@@ -98,7 +98,7 @@ func matches(s, first, rest string, limit int) bool {
 	return only(s[1:], rest)
 }
 
-// only reports whether every byte of s is one of set.
+// only reports whether every byte of s is in the given set.
 func only(s, set string) bool {
 	for i := range len(s) {
 		if strings.IndexByte(set, s[i]) < 0 {

@@ -8,7 +8,7 @@ import (
 // AlertID identifies an alert. For example, a-4711.2 is the second alert after event 4711 of the audit log.
 type AlertID struct {
 	Event uint64
-	N     int // from 1
+	N     int // the alert's number after that event, starting at 1
 }
 
 // ParseAlertID reads the form that String writes.

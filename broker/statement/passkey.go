@@ -88,7 +88,7 @@ func Challenge(kind Kind, payload []byte) []byte {
 type Assertion struct {
 	Flags      byte
 	Counter    uint32
-	Origin     string // as ClientData spells it
+	Origin     string // the web origin, exactly as written in ClientData
 	ClientData []byte
 	Extensions []byte
 }
@@ -98,8 +98,8 @@ func (a Assertion) unescapedOrigin() string {
 	return strings.Replace(a.Origin, `https:\/\/`, "https://", 1)
 }
 
-// verifyPasskey checks all that ssh-keygen does. It also requires that the passkey verified its user, and was not used
-// in another site's frame. The caller must compare the signer's Origin with the policy.
+// verifyPasskey makes the same checks as ssh-keygen. It also requires that the passkey verified its user, and was not
+// used in another site's frame. The caller must compare the signer's Origin with the policy.
 func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, error) {
 	key, err := ParsePasskey(string(textOf(sig.PublicKey)))
 	if err != nil {
@@ -135,7 +135,7 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 
 	return Signer{
 		Key:      key,
-		Presence: true, // a.check requires both flags
+		Presence: true, // Assertion.check requires user presence and user verification
 		Verified: true,
 		Origin:   a.unescapedOrigin(),
 		Synced:   a.Flags&flagBackupEligible != 0,

@@ -38,7 +38,7 @@ func KeyOfPublic(public crypto.PublicKey) (Key, error) {
 	return KeyOf(converted)
 }
 
-// ParsePrivateKey reads a key that NewKey made from OpenSSH's format, without a passphrase.
+// ParsePrivateKey parses an unencrypted private key in OpenSSH's format. It accepts the types that NewKey generates.
 func ParsePrivateKey(data []byte) (crypto.Signer, error) {
 	parsed, err := ssh.ParseRawPrivateKey(data)
 	if err != nil {

@@ -28,8 +28,8 @@ type Signer struct {
 	Presence bool // the security key was touched (flag 0x01), which verification requires
 	Verified bool // the security key checked a PIN or biometric (flag 0x04)
 
-	Origin string // passkeys only: the web origin at which it signed
-	Synced bool   // passkeys only: it may be synced to other devices (flag 0x08)
+	Origin string // the web origin at which a passkey signed; empty for other keys
+	Synced bool   // the key is a passkey that may be synced to other devices (flag 0x08)
 }
 
 // ByPasskey reports whether a passkey signed.

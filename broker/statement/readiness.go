@@ -1,7 +1,7 @@
 package statement
 
-// WhyPowerOff is the Why of a pool host's last readiness report before it powers off. It is not a member of Extra,
-// because Extra is dropped when the host stores the report on disk or sends it under older rules.
+// WhyPowerOff is the value of Report.Why in a pool host's last readiness report before it powers off. Report.Extra
+// cannot carry this, because it is dropped when the report is stored on disk or sent under an older rules version.
 const WhyPowerOff = "power-off"
 
 // IsPowerOff reports whether the host says that it has sent all earlier reports, and that its machine is powering off.

@@ -20,7 +20,7 @@ func ParseRecordingID(s string) (RecordingID, error) {
 // the hash of the previous one.
 type Anchor struct {
 	ID     RecordingID `json:"id"`
-	Pieces uint64      `json:"pieces"`          // number of chunks encrypted so far; 0 if none could be
+	Pieces uint64      `json:"pieces"`          // number of chunks encrypted so far; 0 if recording failed
 	Newest Hash        `json:"newest,omitzero"` // hash of the newest chunk's signed header
 	Last   bool        `json:"last,omitzero"`   // the recording is over
 	Gaps   uint64      `json:"gaps,omitzero"`   // number of gaps in the recording; Report.Why explains them

@@ -6,11 +6,11 @@ import (
 )
 
 // Removal is an operator's statement that removes a machine from the deployment. It names the machine by its identity
-// key: a new machine of the same name has another one.
+// key, so it does not apply to a later machine with the same name.
 type Removal struct {
 	Head     `json:",embed"`
 	Name     HostName `json:"name"`
-	Identity Key      `json:"identity"` // the identity key of its enrolment
+	Identity Key      `json:"identity"` // the identity key with which the machine enrolled
 	Why      string   `json:"why"`      // 1–1000 bytes of UTF-8
 }
 

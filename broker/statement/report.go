@@ -26,9 +26,9 @@ const (
 	HostLeft    ReportWhat = "left"    // the session that HostEntered reported has ended
 	HostDrilled ReportWhat = "drilled" // custodians tested break-glass; the items say what failed
 
-	SessionRecorded ReportWhat = "recorded" // the progress of a recording; from rules 6 on
-	ReportsBatched  ReportWhat = "batch"    // routine reports of one grant; from rules 6 on
-	ReportsSummed   ReportWhat = "summed"   // summarises reports over the host's daily budget; from rules 6 on
+	SessionRecorded ReportWhat = "recorded" // the progress of a recording (rules version 6+)
+	ReportsBatched  ReportWhat = "batch"    // a batch of one grant's routine reports (rules version 6+)
+	ReportsSummed   ReportWhat = "summed"   // totals of reports over the daily budget (rules version 6+)
 )
 
 // Values of Service in a refusal that concerns a whole grant rather than one login: a problem with the holder's
@@ -52,34 +52,35 @@ type Report struct {
 	Head     `json:",embed"`
 	Sequence uint64     `json:"sequence"`
 	What     ReportWhat `json:"what"`
-	Grant    string     `json:"grant,omitzero"` // g-<stem>
+	Grant    string     `json:"grant,omitzero"` // the full grant ID
 	Session  string     `json:"session,omitzero"`
 	Service  string     `json:"service"`
 	Account  Account    `json:"account,omitzero"`
 	At       Time       `json:"at"`
 	Why      string     `json:"why,omitzero"`
 	Log      LogHead    `json:"log,omitzero"`   // the newest verified head of the audit log
-	Epoch    uint64     `json:"epoch,omitzero"` // the newest restore that the host knows; 0: none
+	Epoch    uint64     `json:"epoch,omitzero"` // number of the newest restore that the host knows of, or 0
 
 	// Each of the following fields is used only by certain kinds of report, named in its comment.
-	Sessions  int    `json:"sessions,omitzero"`  // ended: how many sessions the host ended
-	Processes int    `json:"processes,omitzero"` // ended: how many processes it killed
-	Command   string `json:"command,omitzero"`   // ran: the command line, in one line
-	Mode      Mode   `json:"mode,omitzero"`      // readiness: whether the host enforces
-	Version   string `json:"version,omitzero"`   // readiness: the version of pim-hostd
+	Sessions  int    `json:"sessions,omitzero"`  // for GrantEnded: how many sessions the host ended
+	Processes int    `json:"processes,omitzero"` // for GrantEnded: how many processes the host killed
+	Command   string `json:"command,omitzero"`   // for CommandRan: the command line, on one line
+	Mode      Mode   `json:"mode,omitzero"`      // for HostReady: whether the host enforces grants
+	Version   string `json:"version,omitzero"`   // for HostReady: the version of pim-hostd
 	// Items have the form "kind: subject: detail", except in break-glass reports (see breakglass.go). The last item may
 	// say how many were omitted.
 	Items    []string        `json:"items,omitempty"`
-	HostKeys []Key           `json:"host_keys,omitempty"` // host-keys: sorted, unique, 1–8
-	Asked    *CommandRequest `json:"asked,omitzero"`      // asked: the report also has the command and the reason
-	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded: the count and hash of the chunks
-	Batch    []Routine       `json:"batch,omitempty"`     // batch: see Each
-	Sum      *Sum            `json:"sum,omitzero"`        // summed: the totals of the omitted reports
+	HostKeys []Key           `json:"host_keys,omitempty"` // for HostKeysChanged: 1–8 keys, sorted and unique
+	Asked    *CommandRequest `json:"asked,omitzero"`      // for CommandRequested, along with Command and Why
+	Anchor   *Anchor         `json:"anchor,omitzero"`     // for SessionRecorded: the chunk count and hash
+	Batch    []Routine       `json:"batch,omitempty"`     // for ReportsBatched: the batched reports
+	Sum      *Sum            `json:"sum,omitzero"`        // for ReportsSummed: totals of the omitted reports
 
-	// From rules 7 on. Read them through the methods in facts.go, which also understand older reports.
+	// The fields below require rules version 7. Read them through the methods in facts.go, which also understand older
+	// reports.
 	Order   Order    `json:"order,omitzero"`
-	Residue *Residue `json:"residue,omitzero"` // residue: Items in structured form
-	Skew    Seconds  `json:"skew,omitzero"`    // readiness: the offset in the clock_skew finding
+	Residue *Residue `json:"residue,omitzero"` // for ResidueFound: the changes left behind
+	Skew    Seconds  `json:"skew,omitzero"`    // for HostReady: how far the host's clock is ahead
 	Extra   Extra    `json:"extra,omitzero"`
 }
 

@@ -14,8 +14,8 @@ const (
 	maxSoftware = 64 // bytes of a version
 )
 
-// UnknownReports is how many report numbers a host skips when it does not know which it has used, as after a power cut.
-// A gap of this size is therefore not a count of lost reports.
+// UnknownReports is how many sequence numbers a host skips when it has lost track of its last report, as after a power
+// cut. A gap of this size does not mean that this many reports were lost.
 const UnknownReports = 10_000
 
 // checkWhat checks that a report has the fields of its kind and no others.

@@ -11,7 +11,7 @@ import (
 type Request struct {
 	Head     `json:",embed"`
 	Role     RoleName   `json:"role"`
-	Hosts    []HostName `json:"hosts"` // 1–1000, sorted, unique; none with Labels or Admin
+	Hosts    []HostName `json:"hosts"` // 1–1000 hosts, sorted and unique; empty if Labels or Admin is set
 	Duration Seconds    `json:"duration"`
 	Reason   string     `json:"reason"` // 1–1000 bytes of UTF-8
 	Ticket   string     `json:"ticket,omitzero"`
@@ -22,10 +22,10 @@ type Request struct {
 	Extends string `json:"extends,omitzero"`
 	Code    string `json:"code,omitzero"` // a TOTP code or a recovery code; only brokers can check it
 	// Labels selects every host that has all of these labels, including hosts that enrol during the window. It requires
-	// rules 6 or later.
+	// rules version 6.
 	Labels map[string]string `json:"labels,omitempty"`
-	// Admin is set in a request for an admin role, and names the rights that it gives. Such a request has no hosts,
-	// labels or keys. It requires rules 7 or later.
+	// Admin is set in a request for an admin role, and names the role's rights. Such a request has no hosts, labels or
+	// keys. It requires rules version 7.
 	Admin Admin `json:"admin,omitzero"`
 }
 

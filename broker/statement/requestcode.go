@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// AskCode is the code with which a user confirms a command request that they made on a host without their key. It
-// encodes 40 random bits as eight characters from codeLetters. It is not a secret: brokers show the request only to the
-// user whose account made it.
+// AskCode is the code with which a user confirms a `pim-ssh sudo` request, made on a host where their key is not
+// available. It encodes 40 random bits as eight characters from codeLetters. It is not a secret: brokers show the
+// request only to the user whose account made it.
 type AskCode string
 
 // AskCodeLife is how many seconds the code of `pim-ssh sudo` is valid.

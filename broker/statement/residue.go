@@ -11,8 +11,8 @@ type Residue struct {
 	Findings   []Finding `json:"findings"`
 	More       int       `json:"more,omitzero"`        // findings that did not fit into the report
 	Cleared    string    `json:"cleared,omitzero"`     // if set, why this grant cannot have caused the findings
-	Beside     []string  `json:"beside,omitempty"`     // IDs of other grants that may have caused them
-	MoreBeside bool      `json:"more_beside,omitzero"` // Beside does not name all of them
+	Beside     []string  `json:"beside,omitempty"`     // IDs of other grants that may have caused the findings
+	MoreBeside bool      `json:"more_beside,omitzero"` // the list in the Beside field is truncated
 }
 
 // Finding is one change, or something that the host could not check. Newer hosts may use unknown values for Change and
@@ -35,7 +35,7 @@ const (
 	ChangeLeftOut Change = "left out" // the scan skipped something
 )
 
-const maxFindingWord = 32 // bytes of a Change or a Kind
+const maxFindingWord = 32 // maximum length of Finding.Change and Finding.Kind, in bytes
 
 // changes and findingKinds are ordered from most to least severe. Kinds that give root immediately come first, then
 // those that allow a login, then code that root will run later.

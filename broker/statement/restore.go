@@ -17,11 +17,11 @@ type Restore struct {
 	Root  Hash   `json:"root"`  // root of the Merkle tree of those events
 	Why   string `json:"why"`   // 1–1000 bytes of UTF-8
 	// Despite is the operator's reason for accepting a restored audit log that lacks or contradicts later events.
-	// Without it, hosts refuse a log that does not extend the one they know. If Backup is not set, Despite may end with
-	// a sentence that says where the backup ends, so read both fields through the methods below.
+	// Without it, hosts refuse a log that does not extend the one they know. If r.Backup is not set, this field may
+	// also say where the backup ends, so read both through the methods below.
 	Despite string `json:"despite,omitzero"`
 
-	// From rules 7 on.
+	// The fields below require rules version 7.
 	Backup BackupEnd `json:"backup,omitzero"`
 	Extra  Extra     `json:"extra,omitzero"`
 }
@@ -29,7 +29,7 @@ type Restore struct {
 // BackupEnd says where the backup of a restore ends. The restored audit log keeps everything up to there.
 type BackupEnd struct {
 	Events uint64 `json:"events"`
-	Epoch  uint64 `json:"epoch,omitzero"` // 0: before the first restore
+	Epoch  uint64 `json:"epoch,omitzero"` // 0 if the backup predates the first restore
 }
 
 // Lacks reports whether the backup ends before the given epoch and event count.
@@ -37,11 +37,11 @@ func (b BackupEnd) Lacks(epoch, events uint64) bool {
 	return epoch > b.Epoch || (epoch == b.Epoch && events > b.Events)
 }
 
-// HasFields reports whether the restore has a field that brokers accept only from rules 7.
+// HasFields reports whether the restore has a field that requires rules version 7.
 func (r Restore) HasFields() bool { return r.Backup != BackupEnd{} || r.Extra != "" }
 
-// losses returns where the backup ends. said reports whether the restore includes that information, and hasReason
-// whether the operator also gave a reason to accept other losses.
+// losses returns where the backup ends, and whether the restore says so at all. Its last result is whether the operator
+// gave a reason to accept other losses too.
 func (r Restore) losses() (end BackupEnd, said, hasReason bool) {
 	if r.Backup != (BackupEnd{}) {
 		return r.Backup, true, r.Despite != ""

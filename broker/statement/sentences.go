@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Before rules 7, reports and restores carried some facts as English, because older programs refuse unknown fields.
-// This file writes and parses those sentences, and nothing else does. They are in audit logs and on hosts' disks, and
-// every release parses them, so their text must not change. Add no sentence: a new fact belongs in Extra.
+// Before rules version 7, reports and restores carried some facts as English sentences, because older programs refuse
+// unknown fields. Only this file writes and parses those sentences. They are in audit logs and on hosts' disks, and
+// every release parses them, so their text must not change. Put new facts in the Extra field instead.
 
-// Text in the Why of a GrantEnded report that is sent ahead of earlier reports, and of its repetition after those have
-// been sent.
+// Markers in Report.Why. WhyAhead marks a GrantEnded report that was sent ahead of earlier reports. WhyCaughtUp marks
+// its repetition once those have been sent.
 const (
 	WhyAhead    = "; earlier reports follow" // appended to the reason why the grant ended
 	WhyCaughtUp = "no earlier report waits any more"
@@ -27,7 +27,7 @@ func parseOrder(why string) Order {
 	return ""
 }
 
-// withOrder encodes order into the Why of a GrantEnded report.
+// withOrder adds the marker for an out-of-order GrantEnded report to its reason text.
 func withOrder(why string, order Order) string {
 	switch {
 	case parseOrder(why) == order:
@@ -38,14 +38,14 @@ func withOrder(why string, order Order) string {
 	return strings.ToValidUTF8(why[:min(len(why), MaxReason-len(WhyAhead))], "") + WhyAhead
 }
 
-// The sentence at the end of Restore.Despite. Hosts and auditors of 0.1.0 and 0.2.0 accept a shorter audit log only if
-// Despite is set.
+// The sentence at the end of Restore.Despite. Hosts and auditors on releases 0.1.0 and 0.2.0 accept a shorter audit log
+// only if that field is set.
 const (
 	backupEndStart  = "the backup ends after "
 	backupEndFormat = backupEndStart + "%d events, in epoch %d; later events are lost"
 )
 
-// Despite returns the value of Restore.Despite for this backup under rules older than 7: the operator's reason, if any,
+// Despite returns the value of Restore.Despite as written before rules version 7: the operator's reason, if any,
 // followed by where the backup ends.
 func (b BackupEnd) Despite(reason string) string {
 	sentence := fmt.Sprintf(backupEndFormat, b.Events, b.Epoch)

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// Session lets Key sign Read messages, and nothing else, on the user's behalf. It expires at Until, at most 12 h after
-// Created.
+// Session authorises a key to sign API reads, and nothing else, on the user's behalf. It lasts at most 12 hours.
 type Session struct {
 	Head  `json:",embed"`
 	Key   Key  `json:"key"`

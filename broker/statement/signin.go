@@ -28,7 +28,7 @@ func (n *IssuerName) UnmarshalText(b []byte) error { return parseInto(n, b, Pars
 // This package checks only its syntax, and broker.Identify verifies it.
 type SignIn struct {
 	Issuer IssuerName `json:"issuer"`
-	Token  string     `json:"token"` // a JWT in compact form, which has the Commitment of the key
+	Token  string     `json:"token"` // a compact JWT that is bound to the signing key; see Commitment
 	Salt   string     `json:"salt"`  // 32 lower-case hex digits
 }
 
@@ -52,7 +52,7 @@ func (k Kind) TakesSignIn() bool { return slices.Contains(kindsWithSignIn, k) }
 func (h Head) checkSignIn() error {
 	s := h.SignIn
 	switch {
-	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead: // a read uses its session's token
+	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead: // a signed read relies on its session's SSO token
 		return fmt.Errorf("user %s: a name with @ requires an SSO token, because the policy cannot list such a user", h.Person)
 	case s.IsZero():
 		return nil

@@ -54,7 +54,7 @@ type Head struct {
 	Nonce      string    `json:"nonce"` // 32 lower-case hex digits
 	Created    Time      `json:"created"`
 	NotAfter   Time      `json:"not_after"`
-	SignIn     SignIn    `json:"sign_in,omitzero"` // from rules 6 on
+	SignIn     SignIn    `json:"sign_in,omitzero"` // the signer's SSO token; requires rules version 6
 }
 
 // Body is the content of one signed message. Each Kind but the policy has a type.

@@ -12,7 +12,7 @@ const MaxSubject = 256
 // them. Hosts never see this message, and only learn that the affected grants have ended.
 type SubjectBlock struct {
 	Head `json:",embed"`
-	// Of is the workload identity to block. If Subject is set, Of is only a display name.
+	// Of is the workload identity to block. If Subject is set, this field is only a display name.
 	Of      Person     `json:"of"`
 	Issuer  IssuerName `json:"issuer,omitzero"` // required if Subject is set
 	Subject string     `json:"subject,omitzero"`

@@ -14,8 +14,8 @@ const (
 	maxSummed         = 1_000_000_000
 )
 
-// Sum summarises the reports of one grant that brokers did not accept because the host had used up its daily budget.
-// The At of the enclosing report is the time of the last summarised report.
+// Sum summarises one grant's reports that brokers refused because the host had used up its daily budget. The enclosing
+// Report.At is the time of the last summarised report.
 type Sum struct {
 	Reports  int       `json:"reports"`            // total of all kinds, including session starts and ends
 	Logins   int       `json:"logins,omitzero"`    // how many of the reports are logins

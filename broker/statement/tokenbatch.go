@@ -8,7 +8,7 @@ import (
 // An operator can sign many host tokens at once, and so touch a security key only once. The tokens are the leaves of a
 // Merkle tree, and the signature is over its root. Each token has its own path to the root, so it is verified alone.
 
-// tokenBatch gives the signature of a root its own namespace. No message has this kind.
+// tokenBatch is the signature namespace for the Merkle root of a batch of host tokens. No message has this kind.
 const tokenBatch = KindHostToken + "-batch"
 
 // BatchTokens sets the Batch field of one or more otherwise complete tokens, so that a single signature covers all of

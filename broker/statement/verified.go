@@ -9,10 +9,11 @@ import (
 // verifiedProofs caches the results of Open and OpenAs, because brokers verify a request again with each decision on
 // it. A hit requires the same payload and the same signatures, so the cache never changes a result.
 type verifiedProofs struct {
-	mu           sync.Mutex             // guards the fields below
-	newer, older map[Hash]verifiedProof // keyed by payload hash; when newer is full, it replaces older
-	batches      []rememberedBatch      // the newest last
-	size         int                    // see GrowCache
+	mu sync.Mutex // guards the fields below
+	// Two generations of the cache, keyed by payload hash. When the newer map is full, it replaces the older one.
+	newer, older map[Hash]verifiedProof
+	batches      []rememberedBatch // recent large report batches, oldest first
+	size         int               // the capacity requested by GrowCache
 }
 
 // rememberedBatch is the body of a large batch of reports. A broker needs it several times in quick succession, and

@@ -25,9 +25,9 @@ const (
 // format.
 type Access struct {
 	ID         string               `json:"id"`   // g-… or e-N@HOST
-	Kind       string               `json:"kind"` // ByGrant, or an BreakglassKind
+	Kind       string               `json:"kind"` // ByGrant, or a result of BreakglassKind
 	Person     statement.Person     `json:"person"`
-	Custodians []statement.Person   `json:"custodians,omitempty"` // Person is the first
+	Custodians []statement.Person   `json:"custodians,omitempty"` // the first custodian is also in the Person field
 	SignIn     *SignIn              `json:"sign_in,omitzero"`     // the requester's SSO identity
 	Role       statement.RoleName   `json:"role"`
 	Hosts      []statement.HostName `json:"hosts"`
@@ -52,13 +52,14 @@ type Access struct {
 	SudoRuns   int       `json:"sudo_runs"`
 	Refusals   int       `json:"refusals"`
 	Recordings int       `json:"recordings"`            // recordings with at least one chunk
-	Incomplete int       `json:"incomplete_recordings"` // see recorded.count
+	Incomplete int       `json:"incomplete_recordings"` // recordings that are missing, cut off or have gaps
 	Commands   []Command `json:"commands"`
-	Residue    []string  `json:"residue"`           // changes left behind: one line per report, unless the host ruled out this grant
-	Unchecked  int       `json:"residue_unchecked"` // reports in which the host only says what it could not check
+	Residue    []string  `json:"residue"` // changes left behind: one line per report, unless the host ruled out this grant
+	// Unchecked counts the scans for changes left behind that found nothing, but were incomplete.
+	Unchecked int `json:"residue_unchecked"`
 
-	// These count the reports that hosts only summarised, after using up their daily budget. Logins and SudoRuns
-	// include that activity, but Commands does not.
+	// SummedReports and SummedRuns count the activity that hosts reported only as totals, after using up their daily
+	// budget. Logins and SudoRuns include that activity, but Commands does not.
 	SummedReports int `json:"summed_reports,omitzero"`
 	SummedRuns    int `json:"summed_runs,omitzero"`
 
@@ -176,13 +177,13 @@ type Accesses struct {
 
 	q    Question
 	all  []*Access
-	byID map[string]*Access // by Event.Thread
+	byID map[string]*Access // keyed by request ID or break-glass session ID
 }
 
 // NewAccesses returns an empty Accesses. If q names a host, only that host's reports are counted.
 func NewAccesses(q Question) *Accesses { return &Accesses{q: q, byID: map[string]*Access{}} }
 
-// Add adds the next event, with the row that a Follower gave it.
+// Add adds the next event, together with its row from Follower.Row.
 func (s *Accesses) Add(ev event.Event, row Event) {
 	id := cmp.Or(string(row.Request), row.Entry)
 	begins := row.BeginsThread()
@@ -354,8 +355,8 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 	return found
 }
 
-// EndedEarly returns the grants that Answer leaves out only because they were revoked or returned before the period. A
-// host that has not learnt of that may accept them until they expire.
+// EndedEarly returns the grants that would match the query had they not been revoked or returned before its period. A
+// host that has not learnt of the early end may accept such a grant until it expires.
 func (s *Accesses) EndedEarly(f *Follower) (found []*Access) {
 	for _, a := range s.all {
 		if a.Kind == ByGrant && !s.q.Overlaps(a.span()) && s.q.Overlaps(a.From, a.Until-1) && s.isOnHost(f, a) {
@@ -379,7 +380,7 @@ func (s *Accesses) isOnHost(f *Follower, a *Access) bool {
 	}
 
 	first, last := a.span()
-	if a.EndedAt < a.Until { // a grant that ended early was still valid for part of that second
+	if a.EndedAt < a.Until { // a grant that ended early was still valid for part of the second in which it ended
 		last = max(last, a.EndedAt)
 	}
 	if s.q.Until != 0 {

@@ -43,7 +43,7 @@ func (e Event) Count() int {
 // Place returns the row's 1-based position in its batch, or 0 if it is not part of a batch.
 func (e Event) Place() int { return e.place }
 
-// Span returns the earliest and the latest When of the rows that Each yields.
+// Span returns the times of the earliest and latest reports in a batch. For any other row, both are e.When().
 func (e Event) Span() (first, last statement.Time) {
 	if !e.isBatch() {
 		return e.When(), e.When()

@@ -165,7 +165,7 @@ func describe(ev event.Event, row *Event) (what string) {
 	case *event.NotifyTested:
 		return "sends a test notification"
 	case *event.GrantLapsed:
-		return "lapsed" // a released one-word value, which scripts and SIEM rules match
+		return "lapsed" // do not reword: scripts and SIEM rules match this released value
 	case *event.CertificateIssued:
 		return "certificate for " + e.Key.Label()
 	default:
@@ -329,7 +329,7 @@ func BreakglassID(session string, host statement.HostName) string {
 // IsBreakglass reports whether an ID belongs to a break-glass session or a drill, rather than a request or grant.
 func IsBreakglass(id string) bool { return strings.HasPrefix(id, "e-") || strings.HasPrefix(id, "d-") }
 
-// DrillID is the id of a drill: d- and the index of its first announcement.
+// DrillID returns the ID of a break-glass drill, given the event index of its first announcement.
 func DrillID(first uint64) string { return fmt.Sprint("d-", first) }
 
 // BreakglassKind returns how a host was entered: ByBreakglass, ByConsole, or ByGap if the host does not know.

@@ -23,7 +23,8 @@ type EarlierGrant struct {
 	Dossier broker.Dossier    `json:"dossier"`
 	Reports []statement.Proof `json:"reports"` // the latest sudo commands, refusals and changes left behind
 
-	notable [][]statement.ReportWhat // for each element of Reports, the kinds of its notable reports
+	// notable[i] lists the kinds of the reports in Reports[i] for which NotableText is not empty.
+	notable [][]statement.ReportWhat
 }
 
 // Outline is a shortened Access. See Access for the meaning of its fields.
@@ -54,10 +55,11 @@ type Outline struct {
 // changes left behind.
 const EarlierOfKind = 5
 
-// Keep adds a report if it has a sudo command, a refusal or changes left behind. It then drops older reports that are
-// not needed for the last EarlierOfKind items of that kind.
+// Keep adds a report if it has a sudo command, a refusal or changes left behind. It then drops older reports, keeping
+// enough for the latest EarlierOfKind items of that kind.
 func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
-	var kinds []statement.ReportWhat // all equal, because sudo commands are the only notable kind in a batch
+	// These kinds are all the same, because a batch can have sudo commands, but no refusals or changes left behind.
+	var kinds []statement.ReportWhat
 	for _, r := range report.Each() {
 		if NotableText(r) != "" {
 			kinds = append(kinds, r.What)
@@ -97,7 +99,7 @@ func NotableText(r statement.Report) string {
 	return ""
 }
 
-// SumUp sets g.Outline from a, and also g.Dossier.Ended if the grant ended early.
+// SumUp fills in g.Outline from the given Access. If the grant ended early, it also sets g.Dossier.Ended.
 func (g *EarlierGrant) SumUp(a *Access) {
 	g.Outline = Outline{ID: broker.GrantID(a.ID), Where: a.Where(), From: a.From, Until: a.Until, Reason: a.Reason,
 		Ticket: a.Ticket, Approvers: a.Approvers, State: broker.Phase(a.State), EndedAt: a.EndedAt, EndedBy: a.EndedBy,

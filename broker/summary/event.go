@@ -20,9 +20,10 @@ const KindAlert broker.EventKind = "Alert"
 
 // Event is the flat summary, or "row", of one audit log event or alert. Its JSON is a released format.
 type Event struct {
-	ID       string               `json:"id"` // the index, INDEX.PLACE in a batch, or an alert's id
+	// ID is the event index, "INDEX.POSITION" for a report in a batch, or an alert's ID.
+	ID       string               `json:"id"`
 	Index    uint64               `json:"index"`
-	At       statement.Time       `json:"at"` // when brokers recorded it
+	At       statement.Time       `json:"at"` // when the brokers logged the event
 	Kind     broker.EventKind     `json:"kind"`
 	Detail   string               `json:"detail,omitzero"` // a report's kind, a verdict, or an alert's rule
 	Severity policy.Severity      `json:"severity"`
@@ -40,13 +41,14 @@ type Event struct {
 	Next     string               `json:"next,omitzero"`    // a suggested next command
 	SignIn   *SignIn              `json:"sign_in,omitzero"` // the SSO identity of Actor; see WithSignIn
 
-	Happened   statement.Time     `json:"happened,omitzero"`    // see When
-	Custodians []statement.Person `json:"custodians,omitempty"` // for a break-glass session; Person is the first
-	Entry      string             `json:"entry,omitzero"`       // ID of a break-glass or console session: e-N@HOST
-	Account    statement.Account  `json:"account,omitzero"`     // host reports only
-	Command    string             `json:"command,omitzero"`     // host reports only
-	Passkey    string             `json:"passkey,omitzero"`     // fingerprint of Actor's passkey, if one signed
-	Drill      bool               `json:"-"`                    // the alert is about an announced drill
+	Happened statement.Time `json:"happened,omitzero"` // when the event happened; see Event.When
+	// Custodians is set for a break-glass session. The first custodian is also in the Person field.
+	Custodians []statement.Person `json:"custodians,omitempty"`
+	Entry      string             `json:"entry,omitzero"`   // ID of a break-glass or console session: e-N@HOST
+	Account    statement.Account  `json:"account,omitzero"` // host reports only
+	Command    string             `json:"command,omitzero"` // host reports only
+	Passkey    string             `json:"passkey,omitzero"` // fingerprint of Actor's passkey, if one signed
+	Drill      bool               `json:"-"`                // the alert is about an announced drill
 
 	requested uint64 // the revision that the request names
 	asker     *policy.SignIn
@@ -105,7 +107,7 @@ func (e *Event) addReport(reported *event.HostReported) {
 	}
 }
 
-// grant returns the stem of the grant that the row's report names; "" for none.
+// grant returns the ID of the grant in the row's host report, without its "g-" prefix, or "" if there is none.
 func (e Event) grant() broker.Stem {
 	if stem, is := strings.CutPrefix(e.report.Grant, "g-"); is {
 		return broker.Stem(stem)
@@ -159,7 +161,7 @@ func (e Event) BeginsThread() bool {
 // Scope returns the hosts of the row, or its labels.
 func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
 
-// WithRequest fills in the user, role, hosts and Asker from filed, which is the first row of the request or break-glass
+// WithRequest copies the user, role, hosts and requester's SSO claims from the first row of the request or break-glass
 // session.
 func (e Event) WithRequest(filed Event) Event {
 	e.Person = cmp.Or(e.Person, filed.Person)
@@ -221,12 +223,12 @@ func (e Event) Sentence() string {
 	return strings.TrimSpace(e.Actor + " " + what + e.ByPasskey())
 }
 
-// ByPasskey returns the words that follow What if a passkey signed, and else "".
+// ByPasskey returns a suffix for e.What if a passkey signed the event, and otherwise "".
 func (e Event) ByPasskey() string {
 	switch {
 	case e.Passkey == "":
 		return ""
-	case e.Kind == "StatementRefused": // What ends with the cause
+	case e.Kind == "StatementRefused": // use brackets, because e.What ends with the refusal's cause
 		return " (signed by passkey)"
 	}
 	return " by passkey"

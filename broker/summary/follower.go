@@ -10,9 +10,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Follower reads events in order, and completes each row with details from earlier events, such as the user. It may be
-// given a subset of the audit log. A row is correct if the Follower has seen its request and grant, and, for a host
-// report, the host's enrolment and the policies in force since the request.
+// Follower reads events in order, and completes each row with details from earlier events, such as the user.
+//
+// It may be given a subset of the audit log, which must include each row's request and grant. A host report also needs
+// the host's enrolment, and the policies in force since the request.
 type Follower struct {
 	chain   policy.Chain
 	doc     *policy.Document // the most recently adopted policy; nil before the first
@@ -29,7 +30,7 @@ type thread struct {
 	scope GrantScope // covers no host until the request is granted
 }
 
-// NewFollower returns a Follower that has read nothing. It takes the policies that events name from the chain.
+// NewFollower returns a Follower that has read no events yet. It looks up policy revisions in the given chain.
 func NewFollower(chain policy.Chain) *Follower {
 	return &Follower{chain: chain, threads: map[string]*thread{}, hosts: map[statement.HostName]*Enrolment{},
 		Machines: map[statement.HostName]hostverify.Machines{}, Adopted: map[uint64]statement.Time{}}
@@ -88,7 +89,7 @@ func (f *Follower) followHosts(ev event.Event) {
 		known := false
 		f.doc, known = f.chain.At(e.Revision)
 		if !known {
-			f.doc, _ = policy.Parse(e.Proof.Payload) // audit verify reports policies that do not parse
+			f.doc, _ = policy.Parse(e.Proof.Payload) // errors are ignored here, because `pim-ssh audit verify` reports them
 		}
 		for name, m := range f.hosts {
 			m.Former = m.FormerAfter(name, before, f.doc, e.Index)
@@ -124,8 +125,8 @@ func (f *Follower) RevisionAt(at statement.Time) (newest uint64) {
 	return newest
 }
 
-// Selector returns a function that reports whether a grant by label covered a host of the given name at any time from
-// first to last.
+// Selector returns a function that reports whether a label-based grant covered the named host at any time in [first,
+// last].
 func (f *Follower) Selector(a *Access, first, last statement.Time) func(statement.HostName) bool {
 	g := broker.Grant{Role: a.Role, Labels: a.Labels}
 	revisions := hostverify.Revisions{Requested: a.requested, Last: f.RevisionAt(last)}

@@ -8,12 +8,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// FormerLabels are the labels that a host had before a policy revision changed them. They are needed to tell which
-// earlier grants covered the host, because it reports the end of its sessions after that revision, and reports are read
-// much later still.
+// FormerLabels are the labels that a host had before a policy revision changed them. They show which earlier grants
+// covered the host, because reports about those grants may arrive after the change.
 type FormerLabels struct {
 	Labels map[string]string `json:",omitempty"`
-	Until  uint64            // the index of that revision's event
+	Until  uint64            // event index of the revision that changed the labels
 }
 
 // Under returns the enrolment with the labels that the host has under a policy. If doc is nil, the labels from the
@@ -25,9 +24,9 @@ func (e Enrolment) Under(name statement.HostName, doc *policy.Document) Enrolmen
 	return e
 }
 
-// FormerAfter returns the new value of e.Former after the event at index replaced the policy before with next. e.Labels
-// must be the labels from the host's token. Each set of labels is kept once, so the list does not grow if a host's
-// labels change back and forth.
+// FormerAfter returns the host's former labels after the policy change at the given event index. e.Labels must be the
+// labels from the host's token. Each set of labels is kept once, so the list does not grow if labels change back and
+// forth.
 func (e Enrolment) FormerAfter(name statement.HostName, before, next *policy.Document, index uint64) []FormerLabels {
 	if next == nil || !next.CanLabelHosts() { // for older policies, the result must match that of older releases
 		return e.Former

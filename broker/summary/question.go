@@ -11,7 +11,7 @@ import (
 // Question is a filter for events, grants and break-glass sessions. All fields must match, and a zero field matches
 // everything.
 type Question struct {
-	Since, Until statement.Time // Until is not included
+	Since, Until statement.Time // the period [Since, Until)
 	Person       statement.Person
 	Host         statement.HostName
 	Role         statement.RoleName
@@ -21,9 +21,10 @@ type Question struct {
 // Lookup is a query to a broker's index of the audit log.
 type Lookup struct {
 	Question
-	First, End uint64 // index range [First, End) of the events logged in the period or up to Prompt after it
-	Keys       bool   // include all ProviderKeysChanged events, and from 0.5.0 all EpochBegun events
-	Hosts      bool   // include all enrolments, host removals and policies; brokers up to 0.3.0 refuse this
+	// [First, End) are the indexes of the events logged in the period, extended by the usual reporting delay (Prompt).
+	First, End uint64
+	Keys       bool // include all ProviderKeysChanged events, and from 0.5.0 all EpochBegun events
+	Hosts      bool // include all enrolments, host removals and policies; brokers up to 0.3.0 refuse this
 }
 
 // Prompt is the time within which a host report normally reaches the audit log. The index records the times of reports

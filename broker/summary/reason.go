@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Reason returns the Why of an event's row, except for the kinds whose "why" is empty in the JSON of release 0.1.0.
+// Reason returns the reason given in an event. It returns "" for the kinds of event that had no "why" in the JSON of
+// release 0.1.0.
 func Reason(ev event.Event) string {
 	switch ev.(type) {
 	case nil, *event.RequestWithdrawn, *event.GrantReturned, *event.RenewalAsked, *event.FactorReset, *event.HostReported:
@@ -18,8 +19,8 @@ func Reason(ev event.Event) string {
 	return Of(ev).Why
 }
 
-// foreignKey matches the text of the key-foreign refusal, because rules 4 recorded no refusal codes. Do not reword it:
-// this text is in the audit logs of release 0.1.0.
+// foreignKey matches the text of the "key-foreign" refusal, because rules version 4 logged no refusal codes. Do not
+// reword it: this text is in the audit logs of release 0.1.0.
 var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+) is not theirs`)
 
 // endReason explains why the brokers ended a request or a grant. Its signatures were accepted earlier, so a key-foreign
@@ -30,8 +31,8 @@ func endReason(why broker.Reason) string {
 	return foreignKey.ReplaceAllString(worded.Text, "a policy change removed $1 or their key $2")
 }
 
-// policyCause matches the refusals that only a policy change can cause for a grant that was valid. It matches their
-// codes, or their text under rules 4.
+// policyCause matches the refusals that a previously valid grant can get only through a policy change. It matches their
+// codes, or their text under rules version 4.
 var policyCause = text.LazyRegexp(`^(approval|not-eligible|role-|admin-role-|labels-|own-account-|reason-|ticket-|touch-|` +
 	`window-empty|\d+ more approvals needed)`)
 

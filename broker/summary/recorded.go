@@ -14,8 +14,10 @@ type recorded struct {
 	missing      int  // items reported as missing at the end of a break-glass session
 
 	// The map keys include the host, so that one host's reports cannot affect another's entries.
-	anchors map[onHost]statement.Anchor // the latest anchor of each recording
-	owed    map[onHost]int              // sessions minus recordings, per session name; a host may reuse a name
+	anchors map[onHost]statement.Anchor // the latest reported chunk count and hash of each recording
+	// Owed counts the sessions that still lack a recording, by session name. It is a count because a host may reuse a
+	// name.
+	owed map[onHost]int
 }
 
 // onHost is a recording ID or a session name, qualified by its host.

@@ -39,7 +39,7 @@ func Where(hosts []statement.HostName, labels map[string]string) []string {
 // GrantScope holds the hosts or labels that a grant covers, according to the events read so far. The zero value covers
 // no host.
 type GrantScope struct {
-	Filed  uint64         // the index of its request
+	Filed  uint64         // event index of the grant's request
 	Asked  statement.Time // when the request was signed; zero if unknown
 	Hosts  []statement.HostName
 	Labels map[string]string
@@ -50,14 +50,15 @@ type Enrolment struct {
 	Index    uint64
 	Admitted statement.Time // the AdmittedAt of the host's token; zero if unknown
 	Labels   map[string]string
-	Pool     statement.PoolName // see Under
+	Pool     statement.PoolName // the host's pool, if any, which can affect its labels
 	Former   []FormerLabels
 }
 
 // HasReporter reports whether the grant covers the host that sent a report. This must be checked because any host can
-// name any grant. It verifies no signatures, and ignores the role's hosts so that a report from outside the role still
-// reaches the verifier. If the signed times are unknown, a host that enrolled after the request is assumed to have been
-// admitted after it.
+// name any grant. It verifies no signatures. It also ignores the role's hosts, so that a report from outside the role
+// still reaches the verifier.
+//
+// If the signed times are unknown, the order of events decides whether the host was admitted after the request.
 func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bool {
 	if len(g.Hosts) > 0 {
 		cameLater := g.Filed < latest.Index && latest.Index <= report.Index && g.Asked < cmp.Or(latest.Admitted, broker.Never)

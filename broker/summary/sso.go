@@ -19,11 +19,11 @@ type SignIn struct {
 	Subject       string               `json:"subject,omitzero"` // "" if the policy can no longer read the token
 	ProvidersWord bool                 `json:"providers_word"`   // the policy does not list the key that signed
 
-	read *policy.SignIn // nil without a Subject
+	read *policy.SignIn // the token's claims; nil if Subject is empty
 }
 
 // SignInOf returns the SSO identity in an event's signed message, or nil if it has none. It does not verify the token.
-// policyFor maps the revision that the message names to the policy with which to read the token.
+// Given the message's policy revision, policyFor must return the policy for reading the token.
 func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) *SignIn {
 	proof, signed := event.ProofOf(ev)
 	// Most messages have no token, so avoid decoding them. The only other way to spell "sign_in" in JSON is with \u

@@ -12,8 +12,8 @@ import (
 type Subject struct {
 	By     statement.Person   // the user who acted; for GrantOpened, the holder
 	ByHost statement.HostName // the host that acted
-	Person statement.Person   // the user whom it is about
-	Host   statement.HostName // the host that it is about
+	Person statement.Person   // the user whom the event is about
+	Host   statement.HostName // the host that the event is about
 	Stem   broker.Stem        // the ID of the request or grant, without its prefix
 	Entry  string             // the id of the break-glass or console session
 }
@@ -21,8 +21,8 @@ type Subject struct {
 // Actor returns the name of the user or host that acted.
 func (s Subject) Actor() string { return string(s.By) + string(s.ByHost) }
 
-// SubjectOf says who and what an event is about. It is cheap, because it never decodes the event's signed message. Of
-// adds what only that message says, such as the hosts of a request and the grant that a report names.
+// SubjectOf says who and what an event is about. It is cheap, because it never decodes the event's signed message. Use
+// summary.Of for details from that message, such as a request's hosts or a report's grant.
 //
 // The archive's index is derived from the result, so it must never change for a released kind of event.
 func SubjectOf(ev event.Event) Subject {

@@ -47,7 +47,8 @@ type Frame struct {
 	Removal *statement.Proof `json:"removal,omitzero"` // an operator's removal of this host
 	Beat    statement.Time   `json:"beat,omitzero"`    // the broker's clock
 
-	// Announced is the next policy revision, while it waits for its delay. Hosts of 0.1.0 do not get it.
+	// Announced is the next policy revision, which is still waiting to take effect. It is not sent to hosts on release
+	// 0.1.0.
 	Announced *statement.Proof `json:"announced,omitzero"`
 
 	// CopyAt is the address of another machine that has this host's identity. Hosts of 0.1.0 do not get it.
@@ -70,11 +71,12 @@ type Frame struct {
 // EndedFrame tells a host that a grant has ended. It is accepted without a user's signature, because it can only take
 // access away.
 type EndedFrame struct {
-	Request statement.Hash  `json:"request"` // hash of the request's payload; also names its tombstone on the host
+	// Request is the hash of the request's payload. The host also uses it to name its marker for the ended grant.
+	Request statement.Hash  `json:"request"`
 	How     broker.EndedHow `json:"how"`
 	At      statement.Time  `json:"at"`
 
-	// Span tells the host how long to keep the tombstone.
+	// Span tells the host how long to remember that the grant has ended.
 	Span broker.RequestSpan `json:"span,omitzero" since:"6"`
 }
 
@@ -83,8 +85,8 @@ type EndedFrame struct {
 // The first BlocksFrame of a stream is sent even if it is empty.
 type BlocksFrame struct {
 	Keys []KeyStatement `json:"keys"`
-	More bool           `json:"more,omitzero"` // the next frame of this kind follows at once
-	All  bool           `json:"all,omitzero"`  // these frames list every key that was ever blocked
+	More bool           `json:"more,omitzero"` // another BlocksFrame follows immediately
+	All  bool           `json:"all,omitzero"`  // this series of frames lists every key that was ever blocked
 }
 
 // KeyStatement is the newest block or unblock of one key. Proof may also name other keys, for which a newer statement

@@ -17,8 +17,8 @@ var (
 	mistypedSetting = text.LazyRegexp(`\n *[a-z_]+ *[:=][^/=\n].*`)
 )
 
-// JoinedValues warns of each value that was probably meant as two. They are not errors, because tools wrap long values
-// in the same way.
+// JoinedValues warns about each value that was probably meant to be two separate values. These are not errors, because
+// tools wrap long values in the same way.
 func (r *Reader) JoinedValues() (warnings Errors) {
 	for _, t := range r.Tokens {
 		written := strings.TrimSpace(t.Origin)
@@ -34,7 +34,8 @@ func (r *Reader) JoinedValues() (warnings Errors) {
 		}
 
 		at := placeOfToken(t)
-		if t.PreviousType() == token.SequenceEntryType { // the lexer misplaces an item whose later line has a dash
+		// The lexer reports a wrong position for a list item with a dash on a later line.
+		if t.PreviousType() == token.SequenceEntryType {
 			at = placeOfToken(t.Prev)
 		}
 		warnings = append(warnings, Error{r.Name, at.Line, at.Column, message})

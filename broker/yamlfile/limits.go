@@ -19,7 +19,7 @@ const (
 	maxNested  = 16      // brackets and braces inside each other
 	maxDepth   = 32      // keys inside each other
 	maxIndent  = 100     // columns of a list item in block style
-	maxPath    = 512     // bytes of a key and the keys above it: the parser copies them for every value
+	maxPath    = 512     // bytes in a key's full path, which the parser copies for every value
 	maxKeys    = 15_000  // keys per mapping: the parser copies all later keys for every key
 	maxMissing = 100     // places where a comma or a newline is missing
 	maxEmpty   = 5000    // empty values, anchors and tags: the parser may move all later tokens for each
@@ -27,8 +27,8 @@ const (
 
 const nestedTooDeeply = "lists and mappings are nested too deeply"
 
-// checkPunctuation bounds the memory of the lexer, which has no limit of its own. Every token is punctuation or follows
-// some. Not all punctuation is a token, so this limit is higher than maxTokens.
+// checkPunctuation limits the lexer's memory use by counting punctuation marks. Every token is a mark or follows one.
+// Not every mark is a token, so this limit is higher than maxTokens.
 func (r *Reader) checkPunctuation() bool {
 	marks := 0
 	for _, mark := range strings.Split("[]{},:-?&*!#|>%\"'\n\r", "") {
@@ -134,7 +134,7 @@ func (o *outline) openKey(t *token.Token) {
 	o.keys = append(o.keys, key)
 }
 
-// closeKeys removes the innermost keys while they have ended, and returns the last one removed.
+// closeKeys pops the innermost keys for as long as ended() is true, and returns the last key popped.
 func (o *outline) closeKeys(ended func(openKey) bool) (last openKey) {
 	for len(o.keys) > 0 && ended(o.innermost()) {
 		last = o.innermost()
@@ -168,7 +168,7 @@ func (o *outline) followsEmptyValue(t *token.Token) bool {
 // are left to the parser, because its error message is better.
 type separators struct {
 	last    *token.Token
-	key     *token.Token // the last colon, until a comma, a bracket, a dash or a new line follows
+	key     *token.Token // the last colon; cleared by a comma, bracket, dash or new line
 	missing int
 }
 

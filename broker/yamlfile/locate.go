@@ -6,9 +6,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// Locate returns "NAME:LINE:COLUMN" of a setting, for a mistake that the program finds after Decode. Each step of the
-// path is a key (a string) or the index of a list item (an int, from 0). If the file does not have the whole path, the
-// place is that of the last step it has; if it has none, Locate returns only the name.
+// Locate returns "NAME:LINE:COLUMN" of a setting, for a mistake that the program finds after Decode. Each path element
+// is a key (string) or a 0-based list index (int). If only part of the path exists, Locate points to the deepest part.
+// If no part exists, it returns only the file name.
 func Locate(name string, data []byte, path ...any) string {
 	r := &Reader{Name: name}
 	source, ok := r.decodeText(data)
@@ -30,7 +30,8 @@ func Locate(name string, data []byte, path ...any) string {
 	return found
 }
 
-// child returns the value that one step leads to, with the place of its key or item, or nil.
+// child returns the value at a key or list index, and the position of that key or item. The value is nil if there is
+// none.
 func child(n ast.Node, step any) (ast.Node, Place) {
 	switch n := n.(type) {
 	case *ast.MappingNode:

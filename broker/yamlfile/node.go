@@ -40,8 +40,8 @@ type Pair struct {
 	Value ast.Node
 }
 
-// Pairs returns a mapping's keys in the order written. It reports and leaves out keys that are repeated or are not text.
-// what names the mapping in messages.
+// Pairs returns a mapping's keys in the order written. It reports and leaves out keys that are repeated or are not
+// text. The last argument names the mapping in error messages.
 func (r *Reader) Pairs(n ast.Node, what string) ([]Pair, bool) {
 	mapping, is := n.(*ast.MappingNode)
 	if !is {

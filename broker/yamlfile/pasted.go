@@ -34,7 +34,7 @@ var pastedTexts = []struct {
 // parser only reports the symptoms. Such text is allowed elsewhere, for example in a key's comment.
 func (r *Reader) pastedCauses() Errors {
 	var causes Errors
-	next := math.MaxInt // the number of the next line that has more than a comment
+	next := math.MaxInt // the number of the next line that is neither blank nor a comment
 	for i, line := range slices.Backward(strings.Split(r.Source, "\n")) {
 		line, _, _ = strings.Cut(line, "#")
 		if strings.Trim(line, " \t") == "" {

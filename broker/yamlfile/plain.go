@@ -79,11 +79,11 @@ var (
 	// commentOrEnd matches a comment with the white space before it, or white space at the end of a line.
 	commentOrEnd = text.LazyRegexp(`(?m)(^|[ \t]+)(#.*)?$`)
 
-	// ownLine matches a later line of a text that looks like a list item, a comment, a setting or a public key.
+	// ownLine matches a continuation line of a value that looks like a list item, a comment, a setting or a public key.
 	ownLine = text.LazyRegexp(`\n *(-\s|# |(\S+|["'].*["']) *:[\s\p{Zs}]|\S+ AAAA)`)
 )
 
-// blankTabs turns the tabs in and before comments, and at the ends of lines, into spaces. They cannot mislead there.
+// blankTabs replaces harmless tabs with spaces: those in or before comments, and those at the ends of lines.
 func blankTabs(source string) string {
 	return commentOrEnd().ReplaceAllStringFunc(source, strings.NewReplacer("\t", " ").Replace)
 }

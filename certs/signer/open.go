@@ -15,10 +15,11 @@ import (
 // maxFile is the size limit for a private key file, in bytes. An 8192-bit RSA key takes 7 KiB.
 const maxFile = 16 << 10
 
-// Open returns a signer for a private key. place is either the path of an OpenSSH key file that has no passphrase and
-// is readable only by its owner, or "agent:SOCKET#SHA256:FINGERPRINT" for a key in an ssh-agent. Key types that signed
-// messages do not accept (DSA, P-384, RSA below 3072 bits) are refused. A file is read once. An ssh-agent is contacted
-// now, to check that it has the key, and again for every signature.
+// Open returns a signer for a private key. The argument is a file path, or "agent:SOCKET#SHA256:FINGERPRINT" for a key
+// in an ssh-agent. Key types that signed messages do not accept (DSA, P-384, RSA below 3072 bits) are refused.
+//
+// A file must be an OpenSSH key without a passphrase, readable only by its owner. It is read once. An ssh-agent is
+// contacted now, to check that it has the key, and again for every signature.
 func Open(place string) (ssh.Signer, error) {
 	if rest, ok := strings.CutPrefix(place, "agent:"); ok {
 		socket, fingerprint, ok := strings.Cut(rest, "#")

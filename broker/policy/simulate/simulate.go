@@ -17,8 +17,9 @@ import (
 // Result is a scenario and its outcome.
 type Result struct {
 	policyfile.Scenario
-	Got          policyfile.Ending
-	Opens        statement.Time // a grant's window is [Opens, Closes), the shortest on any of its hosts
+	Got policyfile.Ending
+	// The grant's window is [Opens, Closes). If its hosts differ, this is the shortest window.
+	Opens        statement.Time
 	Closes       statement.Time
 	Explanation  string   // why the request is refused or pending, and which approvals did not count
 	NotSimulated []string // conditions of the role that were taken as met
@@ -34,8 +35,8 @@ func (p *Result) refusal(err error) string {
 	return err.Error()
 }
 
-// hasBecause reports whether the scenario's "because" is a refusal's code or part of the explanation. The wording of
-// earlier releases also matches, because users' scenario files quote it.
+// hasBecause reports whether the scenario's "because" field is a refusal code or part of the explanation. The wording
+// of earlier releases also matches, because users' scenario files quote it.
 func (p Result) hasBecause() bool {
 	return strings.Contains(p.Explanation, p.Because) || slices.ContainsFunc(p.refusals, func(why broker.Reason) bool {
 		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because) ||
@@ -48,7 +49,7 @@ func (p Result) Matches() bool { return len(p.Differences()) == 0 }
 
 // Difference is one way in which the outcome is not the expected one.
 type Difference struct {
-	Field string `json:"field"` // then, until or because
+	Field string `json:"field"` // the scenario's field that differs: "then", "until" or "because"
 	Want  string `json:"want"`
 	Got   string `json:"got"`
 }
@@ -172,7 +173,7 @@ func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now 
 	p.Opens = r.Grant.From
 	p.Closes = r.Grant.Until
 	hosts := r.Grant.Hosts
-	if len(hosts) == 0 { // a grant by label
+	if len(hosts) == 0 { // the grant selects its hosts by label
 		hosts = p.Hosts
 	}
 	for _, host := range hosts {

@@ -32,18 +32,23 @@ type Input struct {
 	Events []event.Event
 
 	Listed   []Listed              // recordings that stores claim to have; the audit log may name more
-	Removals []statement.Proof     // host removals in addition to those in Events; optional
+	Removals []statement.Proof     // signed host removals that are not in Events; optional
 	Known    []statement.Enrolment // enrolments that the caller has verified by other means; optional
 	Host     statement.HostName    // verify only this host; optional
-	AllHosts bool                  // Events has every host that labels may select, and the HostDropped of those that left
-	Adopted  Adoptions             // required if NeedsAdoptions
-	Now      statement.Time        // the current time, or when the events and chunks were copied
+	// AllHosts is true if Events covers every host that a label may select, including the HostDropped events of former
+	// hosts.
+	AllHosts bool
+	Adopted  Adoptions      // when each policy revision was adopted; required if NeedsAdoptions is true
+	Now      statement.Time // the current time, or when the events and chunks were copied
 
-	// LastRevisions has, by ID, the last policy revision in the window of a grant by label. Without it, all revisions count.
+	// LastRevisions maps the ID of a label-based grant to the last policy revision in the grant's window. Without an
+	// entry, all revisions are considered.
 	LastRevisions map[string]uint64
-	LoggedUnder   map[statement.Hash]uint64 // see hostverify.Trust; optional
+	// LoggedUnder is optional, and is passed on as hostverify.Trust.LoggedUnder.
+	LoggedUnder map[statement.Hash]uint64
 
-	// VerifiedUpTo returns verdict.Reason.VerifiedUpTo for a machine, or zero if it may hold back reports. It is optional.
+	// VerifiedUpTo is optional. It returns the time up to which a machine's reports are verified, or zero if the
+	// machine may be holding back reports.
 	VerifiedUpTo func(hostverify.Reporter) statement.Time
 }
 
@@ -57,16 +62,18 @@ type Listed struct {
 
 // Access is a grant or a break-glass session, with what the audit log proves about its recordings.
 type Access struct {
-	ID          string
-	Who         string           // the holder, or the custodians
-	Grant       *broker.Grant    // nil for a break-glass session or an unproven grant
-	Proof       hostverify.Grant // the proof of Grant
-	From, Until statement.Time   // including extensions; Until is zero if a break-glass session has no reported end
+	ID    string
+	Who   string           // the grant's holder, or the break-glass custodians
+	Grant *broker.Grant    // nil for a break-glass session or an unproven grant
+	Proof hostverify.Grant // the proof of Grant
+	// From and Until are the period of the access, including extensions. Until is zero if a break-glass session has no
+	// reported end.
+	From, Until statement.Time
 
 	Recordings []*Recording // in chronological order; call Read to verify each one
 	Remarks    []Remark     // remarks that are not specific to one recording
 
-	VerifiedUpTo map[statement.HostName]statement.Time // see Input
+	VerifiedUpTo map[statement.HostName]statement.Time // the result of Input.VerifiedUpTo for each host
 
 	chain      policy.Chain
 	adopted    Adoptions
@@ -103,7 +110,8 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	for _, reporter := range account.Reporters() {
 		a.machines = append(a.machines, a.machineOf(reporter))
 		name := reporter.Host.Name()
-		_, isReplacement := a.VerifiedUpTo[name] // a replacement cannot vouch for the machine before it
+		// A machine that took over a host's name cannot vouch for the previous machine.
+		_, isReplacement := a.VerifiedUpTo[name]
 		if l.in.VerifiedUpTo != nil && !isReplacement {
 			a.VerifiedUpTo[name] = l.in.VerifiedUpTo(reporter)
 		}

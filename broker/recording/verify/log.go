@@ -78,7 +78,7 @@ func NewLog(in Input) *Log {
 	return l
 }
 
-// Trust returns the policy history, with the identity providers' keys that the events have.
+// Trust returns the policy history, together with the identity provider keys found in the events.
 func (l *Log) Trust() hostverify.Trust { return l.trust }
 
 // VerifyReport verifies a report from outside the log against the host enrolments in the log.
@@ -118,8 +118,8 @@ func (l *Log) addReport(e *event.HostReported) {
 	}
 }
 
-// tellForgeries adds a remark for each forged report about the access, and for each forged enrolment of a host that it
-// may cover. Any other forged report shows only as a gap in the host's sequence numbers.
+// tellForgeries adds a remark for each forged report about the access. It also adds one for each forged enrolment of a
+// host that the access may cover. Other forged reports show only as gaps in the sequence numbers.
 func (l *Log) tellForgeries(a *Access) {
 	for _, f := range l.forgeries {
 		if (f.report != nil && a.isAbout(placed{Report: *f.report})) ||

@@ -30,7 +30,7 @@ type Result struct {
 	Sound  uint64         // how many valid chunks were passed to the callback
 	Pieces uint64         // the highest number of a valid chunk
 	Until  statement.Time // when the last valid chunk was sealed
-	Locked uint64         // how many chunks are encrypted for other keys
+	Locked uint64         // how many chunks the caller's keys cannot decrypt
 }
 
 // reader holds the state of one call to Read.
@@ -41,7 +41,7 @@ type reader struct {
 	anchors    map[uint64][]placed // the reports that put a chunk's hash in the audit log, by chunk number
 	identities []age.Identity
 	take       func(Step) error
-	err        error // the first error that take returned
+	err        error // the first error from the take callback
 
 	previous   []statement.Hash // hashes of every version of the chunk that was read last
 	confirmed  uint64           // the last chunk number that was compared with the audit log
@@ -91,7 +91,7 @@ func (r *reader) about() Remark {
 	return Remark{Host: r.rec.Host, Session: r.rec.Session, Recording: r.rec.ID}
 }
 
-// aboutPieces starts a remark about a range of chunks, whose period begins at the end of the last valid chunk.
+// aboutPieces starts a remark about a range of chunks. The remark's period begins where the last valid chunk ended.
 func (r *reader) aboutPieces(first, last uint64, until statement.Time) Remark {
 	about := r.about()
 	about.First = first
@@ -357,8 +357,8 @@ func (r *reader) isOver() bool {
 		slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return r.access.endedOn(m, r.rec) })
 }
 
-// endedOn reports whether a machine reported the end of both the grant and the recording's session more than
-// reportDelay ago.
+// endedOn reports whether both the grant and the recorded session ended more than reportDelay ago, according to a
+// machine's reports.
 func (a *Access) endedOn(m *machine, rec *Recording) bool {
 	return rec.closed != 0 && slices.ContainsFunc(m.reports, func(r placed) bool {
 		return a.isAbout(r) && r.What == statement.GrantEnded && !r.IsEndAhead() &&

@@ -21,8 +21,8 @@ type Recording struct {
 	// Under is the grant that the recording is signed and stored under, if that differs from the grant that allowed the
 	// session.
 	Under string `json:"recorded_under,omitzero"`
-	// AllowedBy is the grant that allowed a sudo run, if a hash of its recording is in the audit log. That grant has the
-	// recording too, whichever one it is kept under.
+	// AllowedBy is the grant that allowed a sudo run. It is set only if the recording has a hash in the audit log. The
+	// recording belongs to this grant even if it is stored under another.
 	AllowedBy string `json:"-"`
 
 	machines []*machine // the machines that may have signed the chunks
@@ -30,7 +30,7 @@ type Recording struct {
 	opened   order      // position of the report that opened the session
 	closed   statement.Time
 	revision uint64         // the host's policy revision when the recording began
-	until    statement.Time // the end of the access
+	until    statement.Time // when the grant or break-glass session ends
 	isRead   bool
 	reasons  []verdict.Reason // the problems that Read found
 }

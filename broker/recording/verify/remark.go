@@ -16,9 +16,9 @@ const (
 	Forged         Kind = "forged"          // an enrolment, report or chunk that the right key did not sign
 	Unconfirmed    Kind = "unconfirmed"     // an enrolment that may be genuine, but that brokers could have made up
 	ReportsMissing Kind = "reports-missing" // host reports are missing, so whole sessions may be too
-	Summed         Kind = "summed"          // a host only counted sessions, so one without a recording would not show
+	Summed         Kind = "summed"          // a host reported only session totals, which could hide an unrecorded session
 	Unrecorded     Kind = "unrecorded"      // a session without a recording
-	Missing        Kind = "missing"         // chunks of which no store has a valid copy
+	Missing        Kind = "missing"         // no store has a valid copy of some chunks
 	Altered        Kind = "altered"         // a copy of a chunk was changed
 	Foreign        Kind = "foreign"         // a chunk from another deployment, host, grant or recording
 	Reordered      Kind = "reordered"       // a store returned a chunk out of order
@@ -30,13 +30,13 @@ const (
 	Unreadable     Kind = "unreadable"      // a valid chunk that cannot be decrypted or decoded
 )
 
-// Other remarks.
+// Kinds of remark that are only informational.
 const (
 	Running     Kind = "running"     // the session or its upload may not be finished
 	Expired     Kind = "expired"     // chunks that the policy allowed brokers to delete
 	NoCommand   Kind = "no-command"  // a login without a recording, which may only have forwarded ports
 	Elsewhere   Kind = "elsewhere"   // a session that is recorded under another grant
-	Unavailable Kind = "unavailable" // a store did not answer, so chunks that only it has count as missing
+	Unavailable Kind = "unavailable" // a store did not answer; chunks stored only there count as missing
 )
 
 // IsFault reports whether something is wrong.

@@ -24,7 +24,8 @@ func (a *Access) Reports() (all []statement.Report) {
 	return all
 }
 
-// Needs reports whether an event has a report that names another grant, but is about a session that this one allowed.
+// Needs reports whether an event is needed to verify this access even though it names another grant. That applies to
+// host reports about a session that this access allowed.
 func (a *Access) Needs(e event.Event) bool {
 	reported, is := e.(*event.HostReported)
 	if !is {

@@ -31,11 +31,11 @@ func byOrder(r placed, o order) int {
 	return cmp.Or(cmp.Compare(r.Sequence, o.sequence), cmp.Compare(r.place, o.place))
 }
 
-// machine is a Reporter with its sessions.
+// machine holds one enrolled machine's verified reports and sessions.
 type machine struct {
 	hostverify.Reporter
 	Name    statement.HostName
-	reports []placed       // see hostverify.Reporter
+	reports []placed       // the contents of Reporter.Reports
 	own     map[order]bool // positions of the SessionOpened reports that belong to this access
 }
 
@@ -178,7 +178,8 @@ func (a *Access) checkBreakglassSession(about Remark, m *machine, left placed) {
 		}
 	}
 
-	shared := map[statement.RecordingID]string{} // hosts up to 0.4.0 record under only the first of overlapping sessions
+	// If break-glass sessions overlap, hosts up to 0.4.0 file the recording only under the first session.
+	shared := map[statement.RecordingID]string{}
 	for _, r := range m.reports {
 		if r.Anchor != nil && r.Grant == "" && r.Session != a.breakglass && r.At >= a.From && r.At <= left.At.Add(Slack) {
 			shared[r.Anchor.ID] = r.Session + "@" + string(m.Name)

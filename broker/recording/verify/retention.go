@@ -5,9 +5,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Adoptions says when the brokers adopted each policy revision. A revision has no time of its own, and a shorter retention
-// applies only policy.ShorterKeepDelay after it. Nil means that the times are not known, as in evidence written by 0.3.0:
-// every revision then counts as having been in force for long enough.
+// Adoptions says when the brokers adopted each policy revision, because revisions carry no timestamp. A shortened
+// retention period takes effect only policy.ShorterKeepDelay after adoption.
+//
+// Nil means that the times are unknown, as in evidence written by 0.3.0. The delay is then assumed to have passed.
 type Adoptions map[uint64]statement.Time
 
 // NeedsAdoptions reports whether any revision shortened the retention of recordings, so that Adoptions matter.
@@ -24,7 +25,7 @@ func NeedsAdoptions(chain policy.Chain) bool {
 	return false
 }
 
-// inForce returns the period during which the brokers' current revision was one of those in the span.
+// inForce returns the period during which a range of policy revisions was in force on the brokers.
 func (times Adoptions) inForce(span policy.RevisionSpan, now statement.Time) (from, until statement.Time) {
 	if times == nil {
 		return 0, now

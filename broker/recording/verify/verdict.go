@@ -50,8 +50,8 @@ func (a *Access) judgeByAnchors(rec *Recording) Remark {
 	return about.saying(Running, "the recording of %s on %s is not finished", rec.Session, rec.Host)
 }
 
-// Reasons returns the reason that a remark adds to the verdict, with the remark's kind as its code. It returns none for
-// a remark that does not mean that anything is missing or wrong.
+// Reasons converts a remark into a reason for the verdict, with the remark's kind as its code. It returns nothing for a
+// harmless remark.
 func (a *Access) Reasons(r Remark) []verdict.Reason {
 	reason := verdict.Reason{State: verdict.Failed, Code: verdict.Code(r.Kind), Host: r.Host, From: r.From, Until: r.Until,
 		Grant: a.grantID(), Text: r.Text}
@@ -59,7 +59,7 @@ func (a *Access) Reasons(r Remark) []verdict.Reason {
 	case "", NoCommand, Unavailable:
 		return nil
 	case Elsewhere:
-		if r.Host == "" { // the grant extends another, which has the sessions that began earlier
+		if r.Host == "" { // this grant is an extension; earlier sessions belong to the original grant
 			return nil
 		}
 		reason.State = verdict.Incomplete

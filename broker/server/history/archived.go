@@ -18,7 +18,8 @@ import (
 // First returns the index of the first event that is not archived.
 func (h *History) First() uint64 { return h.log.First() }
 
-// Release prepares for the events before size to be dropped: it copies those that it still needs, and saves its file.
+// Release prepares for dropping the events with index < size. It copies those that the history still needs, and saves
+// the history file.
 func (r Runner) Release(ctx context.Context, size uint64) error {
 	if err := r.CatchUp(ctx); err != nil {
 		return err
@@ -45,9 +46,11 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 	return nil
 }
 
-// neededBefore returns the events before index size that API responses and notifications still need: the events of
-// current requests except host reports, the start of each open break-glass session, the end of each session that awaits
-// review, and the answers to eligibility reviews. The caller holds mu.
+// neededBefore returns the events with index < size that API responses and notifications still need. The caller holds
+// mu.
+//
+// Current requests need all their events except host reports. An open break-glass session needs its start, and one that
+// awaits review needs its end. Answers to eligibility reviews are needed too.
 func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 	d := h.derived.Detector
 	needed := d.Answers()
@@ -102,7 +105,7 @@ func (h *History) endsOf(entry thread) (ends []uint64, _ error) {
 	return ends, nil
 }
 
-// forget takes the events before first out of the indexes, so that these do not grow with the archive.
+// forget removes the events with index < first from the indexes, so that the indexes do not grow with the archive.
 func (d *derived) forget(first uint64) {
 	d.First = first
 	maps.DeleteFunc(d.ByPerson, func(_ statement.Person, l *indexes) bool {
@@ -112,8 +115,8 @@ func (d *derived) forget(first uint64) {
 	d.Index.forget(first, d.Detector)
 }
 
-// forget removes the events before first from the index. It keeps the threads that have later events or may still get
-// some, and the older events that are needed to interpret them.
+// forget removes the events with index < first. It keeps the requests and break-glass sessions that have later events
+// or may still get some. It also keeps the older events that are needed to interpret those.
 func (x *index) forget(first uint64, d *alert.Detector) {
 	var kept []thread
 	renumbered := map[uint64]uint64{}
@@ -152,7 +155,7 @@ func (x *index) forget(first uint64, d *alert.Detector) {
 	})
 }
 
-// where returns the numbers that keep accepts.
+// where returns the numbers that pass the filter.
 func (l indexes) where(keep func(uint64) bool) (kept indexes) {
 	for n := range l.all {
 		if keep(n) {
@@ -162,7 +165,8 @@ func (l indexes) where(keep func(uint64) bool) (kept indexes) {
 	return kept
 }
 
-// fromLastBefore drops the numbers below first from an ascending list, except the largest of them and the number also.
+// fromLastBefore trims an ascending list so that it starts at the last n with n < first. The number in the second
+// argument is never removed.
 func (l indexes) fromLastBefore(first, also uint64) indexes {
 	all := slices.Collect(l.all)
 	at, _ := slices.BinarySearch(all, first)

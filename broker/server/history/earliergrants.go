@@ -15,7 +15,7 @@ import (
 // Limits on how many grants Earlier returns, and on how much it reads to find them.
 const (
 	maxEarlier     = 5
-	maxLookedAt    = 200     // requests, including those that the user approved or denied
+	maxLookedAt    = 200     // how many requests are examined, including those that the user only approved or denied
 	maxReportsRead = 500     // host reports per grant
 	maxBytesRead   = 4 << 20 // bytes of signed messages per grant
 )

@@ -28,7 +28,7 @@ type saved[D derived | jsontext.Value] struct {
 	BlocksSum statement.Hash // hash of the events before Blocks.End
 }
 
-// Blocks is the events before End that block or unblock keys.
+// Blocks holds all key block and unblock events with an index below End.
 type Blocks struct {
 	Events [][]byte
 	End    uint64

@@ -30,7 +30,8 @@ type Log interface {
 
 // History holds the alerts and indexes derived from a broker's audit log. It is safe for concurrent use.
 type History struct {
-	// Blocks is only saved and loaded here. The server finds them itself, because a block must not wait for the index.
+	// Blocks holds the key block events, which this package only saves and loads. The server collects them itself,
+	// because a block must not wait for the index.
 	Blocks atomic.Pointer[Blocks]
 
 	log  Log
@@ -46,8 +47,10 @@ type derived struct {
 	Detector *alert.Detector
 	ByPerson map[statement.Person]*indexes
 	Index    *index
-	First    uint64            `json:",omitzero"`  // earlier events have been removed from the indexes
-	Retained map[uint64][]byte `json:",omitempty"` // see neededBefore; replaced, never modified in place
+	First    uint64 `json:",omitzero"` // earlier events have been removed from the indexes
+	// Retained holds the archived events that are still needed (see neededBefore). The map is replaced, never modified
+	// in place.
+	Retained map[uint64][]byte `json:",omitempty"`
 
 	Subjects map[statement.Person][]Subject `json:",omitempty"` // SSO identities seen in events that were dropped
 }
@@ -59,7 +62,7 @@ func newDerived() derived {
 
 const batchSize = 256
 
-// New returns a history that has not read any of the log yet. It calls tell for each event and alert.
+// New returns a history that has not read any of the log yet. The callback receives each event and alert.
 func New(log Log, tell func(summary.Event)) *History {
 	return &History{log: log, tell: tell, derived: newDerived()}
 }
@@ -149,7 +152,7 @@ func (h *History) CountsFor(report *event.HostReported, id broker.RequestID) (co
 	return counts
 }
 
-// EventsOf returns the indexes of at most limit events by or about a user, starting at index from.
+// EventsOf returns the indexes of the events by or about a user. It starts at the given index and stops at the limit.
 func (h *History) EventsOf(person statement.Person, from uint64, limit int) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

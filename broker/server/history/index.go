@@ -30,20 +30,23 @@ type index struct {
 type thread struct {
 	ID          string `json:",omitzero"`
 	First       uint64
-	From, Until int64   // time span that covers the grant's window and all the events
-	Open        bool    `json:",omitzero"` // a break-glass session whose end has not been reported
-	ByLabel     bool    `json:",omitzero"`
-	Events      indexes // 2 * event index, plus 1 for a host report or the reporting host's enrolment
+	From, Until int64 // time span that covers the grant's window and all the events
+	Open        bool  `json:",omitzero"` // a break-glass session whose end has not been reported
+	ByLabel     bool  `json:",omitzero"`
+	// Events stores each event as 2*index. The low bit is set for a host report, and for the reporting host's
+	// enrolment.
+	Events indexes
 
-	// ends lists the hosts' reports that a grant by label has ended, or is nil. It only lets ReportsOf skip those
-	// reports, so it is not written to the file.
+	// ends lists the hosts' GrantEnded reports for a label-based grant, and may be nil. It only lets ReportsOf skip
+	// those reports, so it is not saved.
 	ends *indexes
 }
 
 // postings lists the threads and events that mention one user, role or host.
 type postings struct {
 	Threads indexes // positions in index.Threads
-	Events  indexes // events outside threads; for a host, also its reports inside threads
+	// Events lists the events that belong to no thread. For a host, it also lists the host's reports inside threads.
+	Events indexes
 }
 
 type host struct {

@@ -12,18 +12,17 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns the indexes of at most limit events for a lookup, starting at index from: the events that may
-// match, and their requests, grants, enrolments and policies. If the lookup specifies only a period, events that belong
-// to no request or break-glass session are omitted.
+// EventsFor returns one page of event indexes for a lookup. It includes the events that may match, and their requests,
+// grants, enrolments and policies. A lookup by period alone omits events that belong to no request or break-glass
+// session.
 func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.derived.Index.find(l, h.derived.Detector.Events).from(from, limit)
 }
 
-// ReportsOf returns the indexes of at most limit host events for a request's grant, after the given index. These are
-// the reports that name the grant, whichever host sent them, and some enrolments. With skipEnds, it may omit reports
-// that the grant has ended.
+// ReportsOf returns one page of indexes of the host reports that name a request's grant, whichever host sent them. Some
+// host enrolments are included. If skipEnds is true, it may omit reports that the grant has ended.
 func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEnds bool) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -43,7 +42,9 @@ func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEn
 		if len(found) == limit {
 			break
 		}
-		if flagged%2 == 1 && flagged/2 > after { // only enrolments are out of order
+		// Odd values are host events. Requiring ascending indexes skips no report, because only enrolments are out of
+		// order.
+		if flagged%2 == 1 && flagged/2 > after {
 			after = flagged / 2
 			if _, isSkipped := slices.BinarySearch(skipped, after); !isSkipped {
 				found = append(found, after)
@@ -96,7 +97,7 @@ func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err erro
 func (x *index) find(l summary.Lookup, size uint64) bits {
 	found := newBits(size)
 	threads, events := x.named(l.Question, size)
-	// first and end track the range of event indexes in the result.
+	// Track the range of event indexes in the result.
 	first := size
 	end := uint64(0)
 	if l.First < l.End && l.ID == "" {
@@ -122,7 +123,8 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 		}
 		first = min(first, t.First)
 		end = max(end, t.Events.Last/2)
-		if t.ByLabel && l.Host != "" { // a revision after the grant's last event may select the host
+		// A later policy revision may make the host match the grant's labels, so search to the end of the log.
+		if t.ByLabel && l.Host != "" {
 			end = size
 		}
 		for flagged := range t.Events.all {
@@ -170,7 +172,8 @@ func (x *index) named(q summary.Question, size uint64) (threads, events bits) {
 	return threads, events
 }
 
-// byLabelsOf returns the threads of requests by label for which the host has had each of the labels at some time.
+// byLabelsOf returns the label-based requests that may have matched a host. The host must have had each requested label
+// at some time.
 func (x *index) byLabelsOf(h *host) (lists []indexes) {
 	had := slices.Clone(h.Labels)
 	for _, pool := range h.Pools {
@@ -184,7 +187,8 @@ func (x *index) byLabelsOf(h *host) (lists []indexes) {
 	return lists
 }
 
-// touches reports whether a thread was open in the period, or has an event that happened or was recorded in it.
+// touches reports whether a thread is relevant to the lookup's period: it was open then, or one of its events happened
+// or was logged then.
 func (t *thread) touches(l summary.Lookup) bool {
 	last := statement.Time(t.Until)
 	if t.Open {
@@ -193,7 +197,7 @@ func (t *thread) touches(l summary.Lookup) bool {
 	return l.Overlaps(statement.Time(t.From), last) || (t.First < l.End && t.Events.Last/2 >= l.First)
 }
 
-// addPolicies adds the PolicyAdopted events of all revisions that were in force between events first and last.
+// addPolicies adds the PolicyAdopted events of all revisions that were in force between two event indexes.
 func (x *index) addPolicies(found bits, first, last uint64) {
 	if first > last {
 		return

@@ -11,7 +11,7 @@ import (
 // Limits on how much PastRequests returns, and on how much it reads.
 const (
 	maxPast      = 100
-	maxPastRead  = 2000 // requests, including those that the user approved or denied
+	maxPastRead  = 2000 // how many requests are read, including those that the user only approved or denied
 	maxPastBytes = 4 << 20
 )
 

@@ -44,8 +44,8 @@ type exported struct {
 	Subjects map[statement.Person][]Subject `json:",omitempty"`
 }
 
-// CheckExport returns nil if Export can serve a broker whose log starts at index first. The error is of kind Missing if
-// this broker also lacks the history of the archived events.
+// CheckExport returns nil if Export can serve a broker whose log starts at the given index. The error is of kind
+// Missing if this broker also lacks the history of the archived events.
 func (h *History) CheckExport(first uint64) error {
 	switch events := h.End().Events; {
 	case events < h.First():
@@ -56,7 +56,7 @@ func (h *History) CheckExport(first uint64) error {
 	return nil
 }
 
-// Export returns the part of the history that a broker cannot rebuild itself if its log starts at index first.
+// Export returns the part of the history that a broker cannot rebuild if its log starts at the given index.
 func (h *History) Export(first uint64) ([]byte, error) {
 	subjects, err := h.allSubjectsBefore(first)
 	if err != nil {
@@ -180,7 +180,7 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// recall builds a partial history from the archive snapshot and the additional archived events in more.
+// recall builds a partial history from the archive snapshot and the given additional archived events.
 func (h *History) recall(more map[uint64][]byte) (derived, error) {
 	c, err := h.log.Carryover()
 	if err != nil {

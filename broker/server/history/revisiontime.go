@@ -12,14 +12,15 @@ import (
 const (
 	// longestWait is at least as long as a proposed revision can wait for signatures.
 	longestWait = 8 * statement.Day
-	// maxStewardEvents bounds the events of one steward that are searched for a proposal.
+	// maxStewardEvents limits how many of a steward's events are searched for a policy proposal.
 	maxStewardEvents = 1000
 )
 
-// NewestRevision returns the number of the newest policy revision, and when brokers first received it: when it was
-// proposed, or else when it was adopted. It returns zeros if it cannot read that event, which may be archived. A
-// revision that only stops an announced change keeps the previous revision's expiry, so the previous revision's time is
-// returned for it.
+// NewestRevision returns the number of the newest policy revision, and when it was proposed (or else adopted). It
+// returns zeros if it cannot read that event, which may be archived.
+//
+// A revision that only cancels an announced change keeps the previous revision's expiry. The previous revision's time
+// is returned in that case.
 func (h *History) NewestRevision() (revision uint64, received statement.Time) {
 	var revisions []uint64 // indexes of the PolicyAdopted events
 	h.mu.RLock()

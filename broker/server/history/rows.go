@@ -18,8 +18,8 @@ import (
 // Position is a place among events and alerts. The zero value is before the first event.
 type Position struct {
 	Events  uint64 `json:"events"`           // number of events before this position
-	Alerts  int    `json:"alerts"`           // number of alerts passed since the last of those events
-	Reports int    `json:"reports,omitzero"` // number of reports passed in the next event, if it is a batch
+	Alerts  int    `json:"alerts"`           // number of alerts between the previous event and this position
+	Reports int    `json:"reports,omitzero"` // offset into the next event, if that is a batch of host reports
 }
 
 // Compare orders positions.
@@ -169,7 +169,8 @@ func (h *History) leaf(index uint64, retained map[uint64][]byte) ([]byte, error)
 	return leaves[0], nil
 }
 
-// FirstAt returns the index of the first event at or after a time, among those that were read and are not archived.
+// FirstAt returns the index of the first event at or after a time. It searches only unarchived events that the history
+// has read.
 func (h *History) FirstAt(at statement.Time) uint64 {
 	isLate := func(index uint64) bool {
 		event, err := h.Event(index)

@@ -29,7 +29,7 @@ type Cluster interface {
 const (
 	readEvery = 100 * time.Millisecond
 	saveEvery = 10 * time.Minute
-	// settled is how long to wait after the end of an hour until no more events from that hour can arrive.
+	// settled is the delay after the end of an hour, by which all events from that hour have arrived.
 	settled statement.Seconds = 120
 )
 

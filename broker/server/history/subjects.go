@@ -17,7 +17,7 @@ import (
 type Subject struct {
 	Issuer  statement.IssuerName
 	Subject string
-	At      statement.Time // time of the latest message that it signed
+	At      statement.Time // when this identity last signed a message
 }
 
 // maxLookedAtForSubjects is how many of a user's latest events are read, and how many of their latest requests.
@@ -63,7 +63,7 @@ func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject
 	return latest, nil
 }
 
-// latestOf returns the indexes of a user's latest events and latest requests before end, in ascending order. Requests
+// latestOf returns the indexes of a user's latest events and requests with index < end, in ascending order. Requests
 // are counted separately because an open request may be much older than the user's other events.
 func (d *derived) latestOf(person statement.Person, end uint64) []uint64 {
 	var requests []uint64
@@ -79,8 +79,8 @@ func (d *derived) latestOf(person statement.Person, end uint64) []uint64 {
 	return slices.Compact(all)
 }
 
-// allSubjectsBefore returns the SSO identities that must be remembered when the events before end are dropped. It skips
-// users who are listed in the policy, because the policy has their subjects.
+// allSubjectsBefore returns the SSO identities to remember when the events with index < end are dropped. It skips users
+// who are listed in the policy, because the policy has their subjects.
 func (h *History) allSubjectsBefore(end uint64) (map[statement.Person][]Subject, error) {
 	all := map[statement.Person][]Subject{}
 	h.mu.RLock()

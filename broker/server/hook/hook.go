@@ -76,7 +76,7 @@ const (
 type hookAnswer struct {
 	Evaluation string      `json:"evaluation"`
 	Verdict    hookVerdict `json:"verdict"`
-	Approvals  int         `json:"approvals,omitzero"` // with demand: 1 to broker.MaxMore
+	Approvals  int         `json:"approvals,omitzero"` // extra approvals for the verdict "demand": 1 to broker.MaxMore
 	Why        string      `json:"why,omitzero"`
 }
 
@@ -87,7 +87,7 @@ type Caller struct {
 	slots  slots
 }
 
-// NewCaller returns a Caller that generates evaluation IDs from random.
+// NewCaller returns a Caller that generates evaluation IDs from the given source of randomness.
 func NewCaller(random io.Reader) *Caller {
 	return &Caller{
 		random: random,

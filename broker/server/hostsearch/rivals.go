@@ -18,7 +18,7 @@ type claim struct {
 	at     netip.Addr // two pool hosts with the same key conflict only if they have the same address
 }
 
-// eachClaim calls do with each claim of a host, and with the claim that would conflict with it.
+// eachClaim calls do() for each name or key that a host claims, together with the claim that would conflict with it.
 func eachClaim(host *fsm.EnrolledHost, do func(own, rival claim)) {
 	inPool := host.Pool != ""
 	for _, key := range host.HostKeys {

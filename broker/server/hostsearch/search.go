@@ -115,7 +115,7 @@ func (f Fleet) removalsOf(filter api.HostFilter, found []*fsm.EnrolledHost) (rem
 	return removals
 }
 
-// maxWords is how many names, and how many labels, a completion offers.
+// maxWords is the maximum number of host names, and of labels, offered for shell completion.
 const maxWords = 1000
 
 func wordsOf(hosts iter.Seq[*fsm.EnrolledHost], prefix string) []string {

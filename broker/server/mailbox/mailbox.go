@@ -49,7 +49,7 @@ type Letter struct {
 	Creator statement.Person
 	Sealed  []byte
 	Expires statement.Time
-	Once    bool // erase the letter when the reply arrives
+	Once    bool // erase the invitation when the reply arrives
 }
 
 // Open returns the store in a directory. It reads or creates the directory at first use, so that a problem there does

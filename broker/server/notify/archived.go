@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/server/history"
 )
 
-// Needs returns an error if any destination has not yet received the events before size, in which case they must not be
-// dropped.
+// Needs returns an error if any destination has yet to receive an event with index < size. Those events must then not
+// be dropped.
 func (n *Notifier) Needs(size uint64) error {
 	cursors := n.cursors.copy()
 	for _, name := range slices.Sorted(maps.Keys(cursors)) {

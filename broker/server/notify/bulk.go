@@ -74,8 +74,8 @@ type bulkAnswer struct {
 	} `json:"items"`
 }
 
-// bulkAboutValue matches the errors that blame a value in one document. The status 400 also stands for problems of the
-// index, such as its limit on fields or a strict mapping, which an administrator can fix.
+// bulkAboutValue matches the errors that are caused by a value in one document. Status 400 alone is not enough, because
+// it may also mean a fixable problem with the index, such as a field limit or a strict mapping.
 var bulkAboutValue = regexp.MustCompile(`failed to parse field \[|immense term`)
 
 // taken returns how many leading rows were stored. It checks each item of the response, because the status is 200 even

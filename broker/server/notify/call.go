@@ -18,7 +18,7 @@ type call struct {
 	batch    []message
 	critical *critical // set if the batch is a single critical alert
 
-	done  chan struct{} // is closed when taken and err are set
+	done  chan struct{} // closed once the results below are set
 	taken int
 	err   error
 }

@@ -21,8 +21,8 @@ type chat struct {
 	protocol
 	address string // the URL, which may contain personMark
 
-	mu   sync.Mutex       // guards went
-	went map[arrival]bool // rooms that have a partly delivered message, so that a retry skips them
+	mu   sync.Mutex       // guards the map below
+	went map[arrival]bool // the rooms that already got a message, so that a retry skips them
 }
 
 type arrival struct {
@@ -66,7 +66,7 @@ type channel struct {
 	post   func(ctx context.Context, room string, p post) error
 }
 
-// post is the text of one request.
+// post is the text of one HTTP request to a chat service.
 type post struct {
 	title, body string
 	notes       []note

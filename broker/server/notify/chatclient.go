@@ -42,8 +42,8 @@ func newCaller(e Endpoint, u *url.URL, dir credentials) (*caller, error) {
 // reply holds the response fields that we use from any chat service. They are empty if the response is not JSON.
 type reply struct {
 	answer  `json:"-"`
-	OK      bool           `json:"ok"`      // Slack, Telegram
-	Success bool           `json:"success"` // Join
+	OK      bool           `json:"ok"`      // set by Slack and Telegram
+	Success bool           `json:"success"` // set by the Join push service
 	Status  string         `json:"status"`  // PagerDuty
 	ID      jsontext.Value `json:"id"`      // Discord, ntfy, Gotify
 
@@ -53,7 +53,7 @@ type reply struct {
 	} `json:"parameters"` // Telegram
 	Milliseconds float64 `json:"retry_after_ms"` // Matrix
 
-	Token   string   `json:"access_token"` // Matrix, like the fields below
+	Token   string   `json:"access_token"` // this field and those below are set by Matrix
 	Rooms   []string `json:"joined_rooms"`
 	RoomID  string   `json:"room_id"`
 	EventID string   `json:"event_id"`
@@ -81,8 +81,8 @@ func (c *caller) postJSON(ctx context.Context, address string, header http.Heade
 }
 
 // verdict returns nil only if the service confirmed the message, because a proxy or a login page also answers with
-// status 200. The statuses in never mean that this message or recipient is permanently rejected. They must not include
-// authentication failures, so that messages stay queued until the key is fixed.
+// status 200. The last arguments are the statuses that mean a permanent rejection. They must not include authentication
+// failures, so that messages stay queued until the key is fixed.
 func (c *caller) verdict(r reply, err error, confirmed bool, never ...int) error {
 	switch {
 	case err != nil:

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Checked is the result of checking one entry of notify or feed in broker.yaml.
+// Checked is the result of checking one "notify" or "feed" entry in broker.yaml.
 type Checked struct {
 	Err     error // why the entry is invalid, or nil
-	Partial bool  // it uses systemd credentials that are not available, so its URL and secrets were not checked
+	Partial bool  // the URL and secrets were not checked, because the systemd credentials are unavailable
 }
 
 // Check checks the entries as New does, without sending or writing anything. The results are in the order of the
@@ -46,12 +46,13 @@ func (e Endpoint) usesCredentials() bool {
 // checkWithoutSecrets checks the filter and the schedule, with a valid URL standing in for the real one.
 func (a Address) checkWithoutSecrets() error {
 	a.Endpoint = Endpoint{URL: "generic://stand-in.invalid", CA: a.CA, ServerCert: a.ServerCert}
-	a.Mentions = nil // their syntax depends on the URL
+	a.Mentions = nil // the syntax of mentions depends on the real URL
 	_, err := a.route("")
 	return err
 }
 
-// checkWithoutSecrets checks that the settings fit the URL, or some kind of URL if the real one is a credential.
+// checkWithoutSecrets checks that the settings suit the URL. If the URL is hidden in a credential, they must suit
+// either syslog or HTTPS.
 func (f Feed) checkWithoutSecrets() error {
 	switch {
 	case f.URL != "":

@@ -17,7 +17,7 @@ type circumstances struct {
 	approvedBy       []statement.Person
 	denial           string        // the reason that the approver gave for denying
 	standIns         []policy.Name // the fallback approvers who may now decide
-	passkey          string        // the passkey that signed, if the recipient is to be told about its use
+	passkey          string        // the signing passkey; set if the notification should mention its use
 }
 
 // withCircumstances fills in a message's circumstances from the audit log. It ignores read errors, because an

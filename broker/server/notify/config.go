@@ -21,13 +21,13 @@ type Endpoint struct {
 	URL           string `yaml:"url"`
 	URLCredential string `yaml:"url_credential"` // a systemd credential with the URL, if that contains a secret
 	SigningKey    string `yaml:"signing_key"`    // a systemd credential
-	Authorization string `yaml:"authorization"`  // a systemd credential with the value of that header
+	Authorization string `yaml:"authorization"`  // a systemd credential with the Authorization header
 	ClientCert    string `yaml:"client_cert"`    // a systemd credential with a certificate and its key
 	CA            string `yaml:"ca"`             // a file of CA certificates to use instead of the system's
 	ServerCert    string `yaml:"server_cert"`    // a file with the receiver's own certificate, instead of CA
 }
 
-// Address is one entry of notify in broker.yaml.
+// Address is a notification destination: one entry of "notify" in broker.yaml.
 type Address struct {
 	Endpoint `yaml:",inline"`
 	Events   []string `yaml:"events"`
@@ -51,7 +51,7 @@ type sender interface {
 // errRejected means that the receiver is reachable, but permanently rejects at least one message of the batch.
 var errRejected = errors.New("rejected")
 
-// route is an Address or a Feed, ready for use.
+// route is a notification destination or SIEM export whose settings have been parsed.
 type route struct {
 	filter
 	schedule
@@ -87,11 +87,11 @@ func (e Endpoint) url(dir credentials) (string, error) {
 	return cmp.Or(e.URL, secret), err
 }
 
-// checksum tells destinations with different URLs or filters apart. It leaves out the URL's password, which could be
-// guessed, and 16 bits are too few to recover a token.
+// checksum returns a short hash of a destination's URL and filter. It leaves out the URL's password, which could be
+// guessed from the hash. At 16 bits, the hash is too short to reveal a token.
 func (e Endpoint) checksum(dir credentials, f filter) string {
 	address, _ := e.url(dir)        // cannot fail: the route was built from this URL
-	parsed, _ := url.Parse(address) // Redacted accepts nil
+	parsed, _ := url.Parse(address) // on error the URL is nil, which URL.Redacted accepts
 	return statement.HashOf(fmt.Append(nil, parsed.Redacted(), f.topics, f.severity, f.roles)).String()[:4]
 }
 

@@ -21,7 +21,7 @@ import (
 type cursors struct {
 	mu      sync.Mutex // guards byName
 	byName  api.Deliveries
-	written []byte // the content last passed to the file; used only by save
+	written []byte // the file's last written content; used only by save()
 }
 
 func positionOf(d api.Delivery) history.Position {
@@ -42,7 +42,8 @@ func later(a, b history.Position) history.Position {
 	return a
 }
 
-// load reads the cursors of the named destinations. A destination without a saved cursor starts at now.
+// load reads each named destination's saved position in the audit log. A destination without one starts at the current
+// time.
 func (c *cursors) load(path string, names []string, now statement.Time) error {
 	var stored api.Deliveries
 	data, err := os.ReadFile(path)
@@ -62,7 +63,8 @@ func (c *cursors) load(path string, names []string, now statement.Time) error {
 	return err
 }
 
-// beginningOfLog is the Since of an export that starts with the first event. Zero would mean that it is not set.
+// beginningOfLog is the value of Delivery.Since for a SIEM export that starts with the first event. Zero would mean
+// "not set".
 const beginningOfLog statement.Time = 1
 
 // startAtBeginning makes a cursor start with the first event, unless it already has a position. A position that
@@ -100,8 +102,8 @@ func (c *cursors) update(name string, change func(*api.Delivery)) {
 	c.byName[name] = d
 }
 
-// merge adopts another broker's cursors where they are ahead of ours. It caps them at end, the end of our own log, so
-// that another broker cannot suppress future notifications.
+// merge adopts another broker's delivery positions where they are ahead of ours. It caps them at the end of our own
+// log, so that another broker cannot suppress future notifications.
 func (c *cursors) merge(others api.Deliveries, end history.Position) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +129,7 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 			own = theirs
 		}
 		own.Since = since
-		if own.Invalid { // this refers to the other broker's broker.yaml, not ours
+		if own.Invalid { // the Invalid flag describes the other broker's broker.yaml, not ours
 			own.Invalid = false
 			own.Error = ""
 		}

@@ -13,7 +13,7 @@ type discordMessage struct {
 	Avatar   string `json:"avatar_url,omitempty"`
 	Flags    int    `json:"flags"`
 	Mentions struct {
-		Parse []string `json:"parse"` // empty: nobody is mentioned
+		Parse []string `json:"parse"` // sent empty, so that Discord mentions nobody
 	} `json:"allowed_mentions"`
 }
 

@@ -15,15 +15,15 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// kindFallback is the kind of the notification that a request is still pending and that its fallback approvers may now
-// decide it. The audit log has no such event. The leader derives it from the pending requests, and the cursor stores
-// the time up to which these notifications were sent.
+// kindFallback marks the notification that fallback approvers may now decide a pending request. The audit log has no
+// such event, so the leader derives it from the pending requests. Each destination's cursor stores the time up to which
+// these notifications were sent.
 const kindFallback broker.EventKind = "FallbackDue"
 
 type fallbacks struct {
 	told    statement.Time               // fallbacks due before this time have been sent or queued
 	checked statement.Time               // when fillFallbacks last ran
-	pending map[broker.RequestID]message // cache of the requests that were pending at that time
+	pending map[broker.RequestID]message // the requests that were pending when fillFallbacks last ran
 }
 
 func isPending(r *alert.Request) bool { return r != nil && !r.Granted && r.Ended == 0 }
@@ -36,7 +36,7 @@ func (q *queue) fillFallbacks() {
 		return
 	}
 	f.checked = now
-	f.told = min(f.told, now) // told is in the future if a broker's clock was ahead
+	f.told = min(f.told, now) // f.told can be in the future if a broker's clock was ahead
 
 	doc := q.document()
 	var due []message
@@ -80,8 +80,8 @@ func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]m
 	return pending
 }
 
-// fallbackMessages returns messages for the approvers that a fallback affects: those who could not decide before, and
-// those who may now fill another part of the quorum and have not decided yet.
+// fallbackMessages returns messages for the fallback approvers who have just become able to fill a part of the quorum.
+// It skips approvers who have already decided.
 func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback policy.Fallback) []message {
 	decisions, _ := history.EventsIn[*event.DecisionFiled](q.History, filed.Request)
 	var standIns []policy.Name

@@ -164,8 +164,8 @@ func (f filter) wants(m message, needsApproval bool) bool {
 	}
 }
 
-// approversOf returns the users listed in the policy who may decide m's request, now or as fallback approvers, and
-// whether a directory group may too. It returns none if the request needs no approval.
+// approversOf returns the listed users who may decide m's request, including fallback approvers. It also reports
+// whether a directory group may decide. It returns nobody if the request needs no approval.
 func approversOf(doc *policy.Document, m message) (listed []statement.Person, inDirectory bool) {
 	if m.Kind == kindProposed || m.Kind == kindDeclined {
 		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == m.Actor }), false

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	roomForPart = 64 // bytes reserved for the part number in ID and What, which OCSF both repeats
+	roomForPart = 64 // bytes reserved for a part number in the ID and What fields, which OCSF repeats
 	leastText   = 64 // text is never truncated below this many bytes
 )
 
-// fit encodes a row as lines that do not exceed most bytes. If the row is too long, fit truncates its text fields, but
-// never omits hosts. It spreads them over several parts instead, and adds /2, /3 and so on to the later parts' IDs.
+// fit encodes a row as lines within a size limit. If the row is too long, its text fields are truncated. Hosts are
+// never omitted, but are spread over several lines, whose IDs get the suffixes /2, /3 and so on.
 func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) ([][]byte, error) {
 	whole, err := line(row)
 	if err != nil {
@@ -57,8 +57,8 @@ func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) 
 	return lines, nil
 }
 
-// shortened truncates each text field of a row to limit bytes. If the labels exceed the limit they are all omitted,
-// because a subset would appear to select more hosts.
+// shortened truncates each text field of a row to the given number of bytes. If the labels are too long they are all
+// omitted, because a subset would appear to select more hosts.
 func shortened(row summary.Event, limit int) summary.Event {
 	for _, field := range []*string{&row.What, &row.Why, &row.Ticket, &row.Command} {
 		*field = text.Shorten(*field, limit)

@@ -26,7 +26,7 @@ type httpSender struct {
 }
 
 const (
-	maxAnswer    = 4 << 20 // bytes; a bulk answer has an item for each row
+	maxAnswer    = 4 << 20 // in bytes; large, because a bulk API response has an item for each row
 	maxRedirects = 3
 )
 
@@ -76,7 +76,7 @@ type answer struct {
 	body       []byte
 	server     string // the Server header
 	retryAfter time.Duration
-	movedTo    string // the other server that a redirect named, safe to show
+	movedTo    string // the target of a redirect to another server, with secrets masked
 }
 
 // isPage reports whether the response is HTML, which suggests a proxy or a login page.

@@ -59,7 +59,7 @@ func (l loki) send(ctx context.Context, batch []message) (int, error) {
 	return sent, nil
 }
 
-// push sends the first messages as one stream, and returns how many.
+// push sends the start of the batch as one Loki stream, and returns how many messages it sent.
 func (l loki) push(ctx context.Context, batch []message, moreLabels string,
 	timeOf func(message) time.Time) (int, answer, error) {
 	encode := func(m message) ([]byte, error) {

@@ -24,7 +24,7 @@ type mailer struct {
 	address    string // the URL, which may contain personMark
 	recipients int
 	tls        *tls.Config
-	requireTLS bool         // a certificate is configured, and would mean nothing without TLS
+	requireTLS bool         // set if a certificate is configured, which would be pointless without TLS
 	tokens     *tokenSource // nil unless the URL has tokenurl
 }
 
@@ -85,7 +85,7 @@ func (m *mailer) send(ctx context.Context, batch []message) (int, error) {
 	}
 	if reply, replied := errors.AsType[*smtpReply](err); replied && reply.step == stepAuth {
 		if m.tokens != nil {
-			m.tokens.discard() // it may have been revoked
+			m.tokens.discard() // the OAuth token may have been revoked
 		} else if u.auth == "oauth2" {
 			err = fmt.Errorf("the token in the URL may have expired (set tokenurl to renew tokens): %w", err)
 		}
@@ -131,11 +131,11 @@ func sendMail(client *smtpClient, batch []message) (int, error) {
 	}
 }
 
-// rejectedMail is a reply that is known to be about the recipient or the content.
+// rejectedMail is an SMTP error reply that is known to be caused by the mail's recipient or content.
 type rejectedMail struct{ *smtpReply }
 
-// noticeFor returns a mail that stands in for a refused one, with no text from users or hosts. If the server refuses
-// this too, the content was not the cause.
+// noticeFor returns a placeholder for a refused mail, with no text from users or hosts. If the server refuses the
+// placeholder too, the content was not the cause.
 func noticeFor(refused letter, id string) letter {
 	refused.subject = "pim-ssh: the mail server refused notification " + id
 	refused.body = "Check pim-ssh inbox and pim-ssh alerts. An operator can see the reason with pim-ssh alerts notify status."

@@ -21,8 +21,8 @@ const (
 	longestMailLine = 998
 )
 
-// letter is one mail to one mailbox. Its bytes depend on nothing else, so a mail that is sent again, even by another
-// broker, has the same Message-ID.
+// letter is one mail to one mailbox. Its encoding is deterministic, so a resent mail has the same Message-ID, even if
+// another broker sends it.
 type letter struct {
 	from, fromName, to string
 	subject, body      string
@@ -45,7 +45,8 @@ func (l letter) bytes(eightBit bool) []byte {
 	from := l.from
 	if l.fromName != "" {
 		name := (&mail.Address{Name: text.Printable(l.fromName), Address: "a@b"}).String()
-		from = strings.TrimSuffix(name, "<a@b>") + "<" + l.from + ">" // String would spoil an address without a domain
+		// Add the address by hand, because mail.Address.String mangles an address without a domain.
+		from = strings.TrimSuffix(name, "<a@b>") + "<" + l.from + ">"
 	}
 	// Break up text that looks like a MIME encoded word. A mail client would decode it and show a different subject.
 	subject := strings.ReplaceAll(text.Printable(l.subject), "=?", "= ?")

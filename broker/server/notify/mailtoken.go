@@ -38,7 +38,8 @@ func (u mailURL) checkOAuth() error {
 
 // tokenSource gets access tokens with client credentials or a refresh token (RFC 6749, sections 4.4 and 6).
 type tokenSource struct {
-	mu      sync.Mutex // guards the rest, and is held during a request so that parallel mails share one token
+	// mu guards the fields below. It is held during a token request, so that parallel mails share one token.
+	mu      sync.Mutex
 	client  oauthClient
 	token   string
 	renewAt time.Time
@@ -115,7 +116,7 @@ func parseToken(body []byte) (issuedToken, error) {
 	return issued, nil
 }
 
-// lifetime returns 0 if the provider did not state one.
+// lifetime returns how long the token is valid, or 0 if the provider did not say.
 func (t issuedToken) lifetime() time.Duration {
 	seconds, _ := strconv.ParseUint(strings.Trim(string(t.ExpiresIn), `"`), 10, 32)
 	return time.Duration(seconds) * time.Second

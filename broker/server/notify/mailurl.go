@@ -80,7 +80,7 @@ func (u *mailURL) set(key, value string) (err error) {
 
 	switch key {
 	case "from", "fromaddress":
-		u.from = strings.ReplaceAll(value, " ", "+") // a query's + was decoded as a space
+		u.from = strings.ReplaceAll(value, " ", "+") // restore each "+" that query decoding turned into a space
 	case "to", "toaddresses":
 		u.to = strings.Split(strings.ReplaceAll(value, " ", "+"), ",")
 	case "fromname":

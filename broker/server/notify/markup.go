@@ -31,8 +31,8 @@ var unlinked = markup{same, func(s string) string { return "> " + strings.Replac
 
 const shortestLine = 32 // bytes
 
-// fit renders as many messages from the start of the batch as fit into limit bytes after escaping. If even the first
-// does not fit, it is truncated.
+// fit renders as many leading messages as fit the byte limit after escaping. If even the first message does not fit, it
+// is truncated.
 func (k markup) fit(batch []message, heading string, limit int) post {
 	p := post{notes: notesOf(batch)}
 	for most := longestLine; ; {

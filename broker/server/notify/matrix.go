@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// matrix is an account at a homeserver.
+// matrix is an account on a Matrix homeserver.
 type matrix struct {
 	*caller
 	api            string

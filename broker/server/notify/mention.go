@@ -24,7 +24,7 @@ var mentionSyntaxes = map[string]mentionSyntax{
 	"mattermost": {regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`), "@%s", "a user name without @"},
 }
 
-// mentionsAt returns the text that mentions each user at the service of a URL.
+// mentionsAt returns each user's @-mention, in the syntax of the chat service that the URL names.
 func mentionsAt(address string, ids map[string]string) (map[statement.Person]string, error) {
 	scheme, _, _ := strings.Cut(address, ":")
 	service, _, _ := strings.Cut(scheme, "+")
@@ -42,7 +42,7 @@ func mentionsAt(address string, ids map[string]string) (map[statement.Person]str
 	return mentions, nil
 }
 
-// mentionsIn returns the line that addresses the approvers of a request, or the requester of a decision.
+// mentionsIn returns a line of @-mentions: the approvers for a new request, or the requester for a decision.
 func (f filter) mentionsIn(m message, approvers []statement.Person) string {
 	var users []statement.Person
 	switch topic := topics[m.Kind]; {

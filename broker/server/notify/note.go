@@ -12,8 +12,10 @@ import (
 
 // note is the text of a notification, independent of any service. Each sender escapes and truncates it as needed.
 type note struct {
-	preview  string // one-line summary; contains names, but no free text from users or hosts
-	mentions string // in the service's markup; it comes only from broker.yaml, and is the one part that is not escaped
+	preview string // one-line summary; contains names, but no free text from users or hosts
+	// Mentions holds @-mentions in the service's own syntax. It is the only field that is not escaped, and comes only
+	// from broker.yaml.
+	mentions string
 	lines    []line
 	link     string // URL on the mobile approval server, or ""
 	severity policy.Severity
@@ -42,7 +44,7 @@ var plain = markup{same, func(s string) string { return "> " + s }, same}
 
 // Maximum line lengths, in bytes.
 const (
-	longestLine   = 900 // a line of mail has at most 998
+	longestLine   = 900 // below the limit of 998 bytes for a line of mail
 	longestListed = 160 // for quoted text in a digest
 )
 
@@ -52,8 +54,8 @@ func printable(s string, most int) string { return text.Shorten(text.Printable(s
 // restored, because it mentions nobody and the command must work when pasted.
 var entryInCommand = regexp.MustCompile(`^(pim-ssh \w+ e-\d+)＠`)
 
-// write returns the title and body for one note, or for a digest of several. It truncates each line to most bytes
-// before escaping it.
+// write returns the title and body for one note, or for a digest of several. It truncates each line to the given number
+// of bytes before escaping it.
 func (k markup) write(notes []note, most int) (title, body string) {
 	title = notes[0].preview
 	quoted := most

@@ -24,7 +24,8 @@ type Cluster interface {
 	Leads() bool
 	// ReadLinearizableAsLeader calls fn with the state, if a majority confirms that this broker leads.
 	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
-	// OthersDeliveries returns the leader's cursors; on the leader, those of all brokers that answer.
+	// OthersDeliveries returns other brokers' delivery progress. A follower gets the leader's, and the leader gets that
+	// of every reachable broker.
 	OthersDeliveries(ctx context.Context) []api.Deliveries
 }
 
@@ -33,7 +34,7 @@ type Config struct {
 	Addresses   []Address
 	Feeds       []Feed
 	Credentials string // $CREDENTIALS_DIRECTORY
-	File        string // where the cursors are saved
+	File        string // where each destination's delivery progress is saved
 	History     *history.History
 	Cluster     Cluster
 	Now         func() statement.Time
@@ -48,8 +49,8 @@ type Notifier struct {
 	cursors cursors
 }
 
-// copyEvery is how often cursors are saved and copied between brokers. After a failover, the messages of roughly this
-// last interval are sent again.
+// copyEvery is how often delivery progress is saved and copied between brokers. After a failover, the messages of
+// roughly the last interval are sent again.
 const copyEvery = 500 * time.Millisecond
 
 // New prepares the destinations. A misconfigured destination is logged and reported by Deliveries, and its messages are
@@ -123,8 +124,8 @@ func (n *Notifier) Deliveries() api.Deliveries {
 	return all
 }
 
-// Run keeps the cursors in sync with the other brokers, and delivers messages whenever this broker is the leader, until
-// ctx ends.
+// Run keeps the delivery progress in sync with the other brokers, and delivers messages whenever this broker is the
+// leader, until ctx ends.
 func (n *Notifier) Run(ctx context.Context) {
 	for len(n.cursors.copy()) > 0 && ctx.Err() == nil {
 		var epoch fsm.Epoch

@@ -20,8 +20,8 @@ func optionsOf(u *url.URL) options {
 	return o
 }
 
-// check rejects options that are not in the space-separated list known, unless that is empty. The error omits the
-// option's name, which may be a secret.
+// check rejects any option that is not in the given space-separated list. An empty list allows all options. The error
+// omits the option's name, which may be a secret.
 func (o options) check(known string) error {
 	for name := range o {
 		if known != "" && !slices.Contains(strings.Fields(known), name) {

@@ -17,7 +17,7 @@ var routingKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
 
 const longestSummary = 1024
 
-// pagerEvent is a trigger of the Events API v2.
+// pagerEvent is a trigger event for PagerDuty's Events API v2.
 type pagerEvent struct {
 	RoutingKey string `json:"routing_key"`
 	Action     string `json:"event_action"`
@@ -65,7 +65,8 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 		}
 
 		r, err := c.postJSON(ctx, address, nil, e)
-		if strings.HasPrefix(string(r.body), "Invalid routing key") { // has status 400 like a bad event, but must be retried
+		// A wrong key gets status 400, as a bad event does, but must be retried.
+		if strings.HasPrefix(string(r.body), "Invalid routing key") {
 			return c.verdict(r, err, false)
 		}
 		return c.verdict(r, err, r.Status == "success", aboutMessage...)

@@ -56,7 +56,7 @@ type gotifyMessage struct {
 	Extras   jsontext.Value `json:"extras,omitzero"`
 }
 
-// Gotify's app makes a sound for priority gotifyOrdinary, and also shows a banner from gotifyCritical up.
+// Gotify priorities. The app makes a sound at gotifyOrdinary, and also shows a banner at gotifyCritical and above.
 const gotifyOrdinary, gotifyCritical = 5, 8
 
 // openGotify reads gotify://HOST/PATH/TOKEN.
@@ -84,7 +84,7 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 	}}, nil
 }
 
-// openJoin reads join://shoutrrr:KEY@join/?devices=DEVICE. Join answers 200 also when it fails.
+// openJoin parses join://shoutrrr:KEY@join/?devices=DEVICE. The Join service returns status 200 even when it fails.
 func openJoin(c *caller, u *url.URL, o options) (channel, error) {
 	key, _ := u.User.Password()
 	if key == "" || o["devices"] == "" {

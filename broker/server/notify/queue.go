@@ -31,7 +31,8 @@ const (
 	maxGivenUp   = 200    // dropped messages listed in the status; the journal has all of them
 )
 
-// queue delivers messages to one destination for one term as leader. It is used only by the goroutine that calls run.
+// queue delivers messages to one destination while this broker remains the leader. Only the goroutine that calls run()
+// uses it.
 type queue struct {
 	*Notifier
 	route
@@ -41,14 +42,14 @@ type queue struct {
 
 	read     history.Position
 	waiting  []message
-	released int                 // how many messages at the start of waiting are past digest and quiet hours
+	released int                 // the messages in waiting[:released] are no longer held for a digest or quiet hours
 	narrowed int                 // reduced batch size while isolating a rejected row, or 0
 	retries  map[recipient]retry // by recipient: one full mailbox must not hold up the others
 
 	criticalRead history.Position
 	critical     []*critical
 	calls        []*call   // calls whose results have not been processed yet
-	inherited    api.Ahead // what the last leader sent beyond the cursor
+	inherited    api.Ahead // the messages that the previous leader sent beyond the saved position
 	fallbacks    fallbacks
 }
 
@@ -91,8 +92,8 @@ func (q *queue) sendIfDue(ctx context.Context) bool {
 	return next != nil
 }
 
-// nextOrdinary returns a call with the oldest released messages of a recipient that is neither busy nor backing off, or
-// nil.
+// nextOrdinary returns the next batch of non-critical messages to send, or nil. It skips recipients that have a call in
+// progress or are backing off.
 func (q *queue) nextOrdinary() *call {
 	var busy []recipient
 	for _, c := range q.calls {
@@ -155,7 +156,7 @@ func (q *queue) fill() {
 	}
 
 	rowsAfter := q.History.WholeRows
-	if slices.Contains(q.topics, everything) { // only "all" includes host reports
+	if slices.Contains(q.topics, everything) { // only destinations with "events: all" receive host reports
 		rowsAfter = q.History.Rows
 	}
 	for len(q.waiting) < maxWaiting {
@@ -231,8 +232,8 @@ func (q *queue) moveCursor(d *api.Delivery) {
 	d.Reports = at.Reports
 }
 
-// ahead describes the messages already sent beyond the cursor. One failing recipient holds the cursor back, and without
-// this the next leader would send duplicates to all the others.
+// ahead describes the messages already sent beyond the saved position. One failing recipient holds that position back,
+// so the next leader would otherwise send duplicates to all other recipients.
 func (q *queue) ahead() *api.Ahead {
 	read := later(q.read, history.Position(q.inherited.Read))
 	a := &api.Ahead{Critical: api.Position(q.criticalRead), Read: api.Position(read), Held: map[string]api.Position{},

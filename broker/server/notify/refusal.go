@@ -52,7 +52,7 @@ func refuse(a answer, rejected bool, secrets *strings.Replacer) error {
 	return explain(a.String(), a, false, secrets)
 }
 
-// explain returns a refusal whose text is words followed by the response body.
+// explain returns a refusal with the given text, followed by the response body.
 func explain(words string, a answer, rejected bool, secrets *strings.Replacer) error {
 	// The receiver may echo the request. Mask secrets before truncating, because a truncated secret would not match.
 	if said := strings.Fields(text.Printable(secrets.Replace(string(a.body)))); len(said) > 0 {

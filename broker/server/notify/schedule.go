@@ -13,7 +13,7 @@ import (
 // schedule holds a destination's digest interval and quiet hours. With the zero value, messages are sent immediately.
 type schedule struct {
 	digest      time.Duration
-	zone        *time.Location // nil: no quiet hours
+	zone        *time.Location // nil if there are no quiet hours
 	from, until time.Duration  // start and end of the quiet hours, measured from midnight
 }
 

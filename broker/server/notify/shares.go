@@ -21,7 +21,7 @@ func subjectOf(row summary.Event) string {
 	return cmp.Or(string(row.Person), row.Actor)
 }
 
-// countWaiting counts the waiting messages by subject.
+// countWaiting counts the queued messages about each user or host.
 func (q *queue) countWaiting() map[string]int {
 	counts := map[string]int{}
 	for _, m := range q.waiting {

@@ -21,7 +21,7 @@ type Feed struct {
 	Format   string `yaml:"format"`   // row format inside the receiver's envelope: jsonl or ocsf
 	Tenant   string `yaml:"tenant"`   // Loki only
 	MaxLine  int    `yaml:"max_line"` // syslog only, in bytes
-	Start    string `yaml:"start"`    // where a new export starts: now, which is the default, or beginning
+	Start    string `yaml:"start"`    // where a new export starts: "now" (the default) or "beginning"
 }
 
 const startBeginning = "beginning"
@@ -119,9 +119,9 @@ func encodeSome(batch []message, encode func(message) ([]byte, error)) (entries 
 // longestLate is how far a row's timestamp at a SIEM may precede the time at which the brokers logged it.
 const longestLate = 30 * statement.Day
 
-// stamp returns a row's timestamp for a SIEM. This is when the event happened, unless that is after it was logged or
-// more than late before, in which case it is when it was logged. Hosts report the time themselves, and must not be able
-// to hide a row in a period that nobody searches.
+// stamp returns a row's timestamp for a SIEM, which is normally when the event happened. It uses the time of logging
+// instead if the event claims to be later than that, or too much earlier. Hosts report the time themselves, and must
+// not be able to hide a row in a period that nobody searches.
 func stamp(row summary.Event, late statement.Seconds) statement.Time {
 	if happened := row.When(); happened <= row.At && row.At.Sub(happened) <= late {
 		return happened

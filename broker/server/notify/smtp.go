@@ -113,7 +113,8 @@ func (s *smtpSession) logIn(u mailURL) error {
 	case !encrypted && !ipOf(s.conn.RemoteAddr()).IsLoopback():
 		return errors.New("the connection has no TLS, so the password was not sent: use a port with STARTTLS, or smtps://")
 	case u.auth == "oauth2":
-		auth = &mechanism{"XOAUTH2", []byte(u.oauthResponse()), []string{""}} // a challenge means failure; reply with ""
+		// The server sends a challenge only on failure, and expects an empty reply.
+		auth = &mechanism{"XOAUTH2", []byte(u.oauthResponse()), []string{""}}
 	case u.auth == "login", u.auth == "" && slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
 		auth = &mechanism{"LOGIN", nil, []string{u.user, u.password}}
 	default:
@@ -189,7 +190,7 @@ func (s *smtpSession) send(l letter) error {
 
 // smtpClient sends several mails over one session. It reconnects if the server hangs up, as some do after a refusal.
 type smtpClient struct {
-	dial    func() (net.Conn, error) // whoever supplies dial must close the connections
+	dial    func() (net.Conn, error) // the provider of this function must close the connections
 	url     mailURL
 	tls     *tls.Config
 	session *smtpSession // nil before the first mail
@@ -221,7 +222,7 @@ func (c *smtpClient) quit() {
 type smtpReply struct {
 	step string
 	code int
-	text string // may begin with a status of RFC 3463
+	text string // may begin with an RFC 3463 enhanced status code
 }
 
 func inStep(step string, err error) error {
@@ -254,8 +255,8 @@ func (r *smtpReply) tooLarge() bool {
 	return (r.code/100 == 5 && r.hasStatus("5.3.4", "5.2.3")) || (r.code == 552 && r.step != stepRcpt && !r.overQuota())
 }
 
-// mayRefuseContent reports a permanent refusal of the mail's text. Servers also answer that way when the sender is
-// blocked or may not use its address, often with the same codes.
+// mayRefuseContent reports whether the server permanently refused the mail after seeing its text. The content need not
+// be the cause: servers often use the same codes for a sender that is blocked or may not use its address.
 func (r *smtpReply) mayRefuseContent() bool {
 	return r.step == stepContent && r.code/100 == 5 && !r.overQuota()
 }

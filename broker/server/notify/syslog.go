@@ -34,7 +34,7 @@ type syslog struct {
 	dialer            tls.Dialer
 	format            format
 	maxLine           int
-	refusalWait       time.Duration // see awaitRefusal
+	refusalWait       time.Duration // how long to wait for the receiver to refuse the connection
 	// wasReset is set if the last connection ended with a TCP reset. A second reset in a row counts as success, so that
 	// a receiver that always resets does not get the same batch for ever.
 	wasReset atomic.Bool
@@ -71,7 +71,7 @@ func (s *syslog) send(ctx context.Context, batch []message) (int, error) {
 	return len(frames), nil
 }
 
-// frames returns a frame for each part of a row.
+// frames encodes a row as syslog frames. A long row needs several.
 func (s *syslog) frames(m message) ([]byte, error) {
 	lines, err := fit(m.Event, s.maxLine, s.line)
 	if err != nil {
@@ -129,7 +129,7 @@ func (s *syslog) write(ctx context.Context, frames []byte) error {
 // awaitRefusal returns an error if the receiver closes the connection first. That is how rsyslog refuses a client, and
 // what a TLS proxy does while its backend is down. After we have closed our side, it would look like a confirmation.
 func awaitRefusal(conn net.Conn, wait time.Duration) error {
-	_ = conn.SetReadDeadline(time.Now().Add(wait)) // if it fails, so does the read
+	_ = conn.SetReadDeadline(time.Now().Add(wait)) // if this fails, the read below fails too
 	_, err := io.Copy(io.Discard, conn)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return conn.SetReadDeadline(time.Time{})

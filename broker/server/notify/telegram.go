@@ -36,7 +36,7 @@ func openTelegram(c *caller, u *url.URL, o options) (channel, error) {
 		thread, _ := strconv.Atoi(topic) // 0 if no thread is given
 		r, err := c.postJSON(ctx, "https://api.telegram.org/bot"+token+"/sendMessage", nil,
 			telegramMessage{id, thread, p.text(), "HTML", true, o.no("notification")})
-		if len(r.body) > 0 && r.body[0] != '{' { // not Telegram's own answer
+		if len(r.body) > 0 && r.body[0] != '{' { // a response that is not JSON did not come from Telegram
 			return c.verdict(r, err, false)
 		}
 		return c.verdict(r, err, r.OK, http.StatusBadRequest, http.StatusForbidden)

@@ -73,7 +73,8 @@ func (p pins) verify(state tls.ConnectionState) error {
 	return nil
 }
 
-// certificateAdvice explains an error that ca or server_cert can fix. It returns "" for any other.
+// certificateAdvice explains a TLS error that the "ca" or "server_cert" setting can fix. It returns "" for other
+// errors.
 func certificateAdvice(err error) string {
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):

@@ -12,7 +12,7 @@ type webhook struct {
 	*poster
 	contentType string
 	format      format
-	rejecting   []int // the statuses that mean errRejected
+	rejecting   []int // the HTTP statuses that mean a permanent rejection
 }
 
 func (w webhook) send(ctx context.Context, batch []message) (int, error) {

@@ -19,15 +19,16 @@ import (
 )
 
 // When events are archived, the published audit log keeps their hash tiles, so that old checkpoints and proofs still
-// verify. A tile is called old if it was full before this broker's first remaining event. Old tiles cannot be rebuilt,
-// but a copy from any broker can be verified against the root hash.
+// verify. An "old" tile is a full tile that covers only archived events. Old tiles cannot be rebuilt, but a copy from
+// any broker can be verified against the root hash.
 
 const (
 	oldTilesEvery = 2 * time.Second // how often to check whether more events have been archived
 	oldTilesRetry = time.Minute     // maximum backoff after a failure
 )
 
-// Release prepares for the events before size to be dropped: it checks and syncs the tiles that will be old.
+// Release prepares for dropping the events with index < size. It verifies and syncs their hash tiles, which cannot be
+// rebuilt afterwards.
 func (r *Publisher) Release(ctx context.Context, size uint64) error {
 	newest := r.newest.Load()
 	if newest == nil || newest.Size <= size {
@@ -80,8 +81,8 @@ func (r *Publisher) removeArchived() error {
 	return err
 }
 
-// skipArchived continues the published log from the right edge of the Merkle tree in the archive snapshot, if the log
-// ends before this broker's first event.
+// skipArchived handles a published log that ends before this broker's first event. It continues the log from the right
+// edge of the Merkle tree in the archive snapshot.
 func (r *Publisher) skipArchived() error {
 	if r.head.Size >= r.Events.First() {
 		return nil
@@ -99,8 +100,8 @@ func (r *Publisher) skipArchived() error {
 	return nil
 }
 
-// withOldTiles returns a source that reads old tiles from disk and verifies them against head, and reads all other
-// files from newer. If ask is true, it fetches a missing or altered old tile from another broker.
+// withOldTiles wraps a source so that the tiles of archived events are read from disk and verified against the tree
+// head. With ask=true, it fetches a missing or altered tile from another broker.
 func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask bool) (source audit.Source) {
 	first := r.Events.First()
 	return func(name string) ([]byte, error) {
@@ -129,7 +130,7 @@ func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask
 	}
 }
 
-// fetchTile asks the other brokers for a tile, and stores and returns the first copy that passes check.
+// fetchTile asks the other brokers for a tile, and stores and returns the first copy that check() accepts.
 func (r *Publisher) fetchTile(name string, check func([]byte) error) ([]byte, error) {
 	if r.Others != nil {
 		for data := range r.Others(name) {
@@ -143,7 +144,7 @@ func (r *Publisher) fetchTile(name string, check func([]byte) error) ([]byte, er
 		"%s is missing or damaged on this broker, and no other broker could provide it", name)
 }
 
-// FetchOldTiles gets the old tiles that this broker lacks from the others, until ctx ends.
+// FetchOldTiles copies missing hash tiles of archived events from the other brokers, until ctx ends.
 func (r *Publisher) FetchOldTiles(ctx context.Context) {
 	complete := uint64(0)
 	retries := backoff.Pauses{First: 2 * oldTilesEvery, Max: oldTilesRetry}

@@ -20,7 +20,7 @@ import (
 type Bundles interface {
 	// SealedBundles returns the range [first, end) of bundles that have a file.
 	SealedBundles() (first, end uint64)
-	// Bundle returns the first width events of a bundle in gzip's format, or the path of a file with all of them.
+	// Bundle returns events [0, width) of bundle n as gzip data, or else the path of a file with the whole bundle.
 	Bundle(n, width uint64) (data []byte, path string, err error)
 }
 
@@ -81,8 +81,8 @@ func (r *Publisher) bundlePath(n, width uint64) string {
 	return r.path(tiles.BundlePath(n, width))
 }
 
-// linkSealed replaces the sealed bundles before end with hard links. It works in order, so that after a restart a
-// binary search finds where to continue.
+// linkSealed replaces the published copies of sealed bundles with hard links, up to the given bundle number. It works
+// in order, so that after a restart a binary search finds where to continue.
 func (r *Publisher) linkSealed(end uint64) error {
 	first, sealed := r.sealedBundles()
 	end = min(end, sealed)

@@ -45,7 +45,7 @@ const (
 	publishEvery = 200 * time.Millisecond
 	publishBusy  = time.Second           // the pause grows to this while publishing takes long
 	publishRetry = 5 * time.Second       // after a failure
-	publishFirst = 20 * time.Millisecond // until there is a checkpoint: hosts wait for it
+	publishFirst = 20 * time.Millisecond // before the first checkpoint, which hosts are waiting for
 	tileDir      = "tile"                // holds all files except the checkpoint
 )
 
@@ -59,7 +59,7 @@ type Publisher struct {
 	Bundles   Bundles // compressed form of Events; if nil, bundles are written uncompressed
 	Log       *slog.Logger
 	Others    func(path string) iter.Seq[[]byte] // yields other brokers' copies of a tile; may be nil
-	Published chan<- struct{}                    // Run closes it once there is a checkpoint; may be nil
+	Published chan<- struct{}                    // closed by Run once there is a checkpoint; may be nil
 
 	head     statement.LogHead // size and root hash of the tree in the files
 	epoch    uint64            // restore epoch of the state being published
@@ -71,7 +71,7 @@ type Publisher struct {
 	// partialTiles caches the partial tiles verified since the last checkpoint, because every host requests the same
 	// ones.
 	partialTiles sync.Map
-	damaged      atomic.Bool // a file was altered: write all of them again
+	damaged      atomic.Bool // a file was altered, so all files must be rewritten
 }
 
 // Run publishes until ctx ends.
@@ -113,7 +113,8 @@ func (r *Publisher) Run(ctx context.Context) {
 
 // Once publishes the events that this broker has applied so far, and signs a checkpoint.
 func (r *Publisher) Once() error {
-	if err := r.removeArchived(); err != nil { // first, because the state may be waiting for disk space
+	// Delete archived files first, because the state may be waiting for disk space.
+	if err := r.removeArchived(); err != nil {
 		return err
 	}
 
@@ -146,7 +147,8 @@ func (r *Publisher) Once() error {
 	return errors.Join(r.sign(checkpoint), r.linkSealed(r.head.Size/audit.Width))
 }
 
-// grow writes the files of the first size events. When existing files are damaged it writes all of them again.
+// grow extends the published files to the given number of events. If existing files are damaged, it rewrites all of
+// them.
 func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
@@ -158,8 +160,8 @@ func (r *Publisher) grow(size uint64) error {
 	return err
 }
 
-// restore makes the files match the newest signed checkpoint when there are no new events to sign. After a restart the
-// event log is complete before the state is.
+// restore makes the files match the newest signed checkpoint when there are no new events to sign. It relies on the
+// event log, because the state may still lag behind after a restart.
 func (r *Publisher) restore(signed statement.LogHead) error {
 	last, _, err := r.Events.Events(signed.Size-1, 1)
 	if err == nil && len(last) == 0 {
@@ -212,9 +214,9 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	return r.removeLeftovers()
 }
 
-// clear deletes all tiles so that they are rebuilt. The last signed checkpoint remains valid, and sign verifies the new
-// files against it. If events have been dropped, old tiles cannot be rebuilt, so clear deletes nothing and lets the
-// files be overwritten.
+// clear deletes all tiles so that they are rebuilt. The last signed checkpoint remains valid, and sign() verifies the
+// new files against it. Tiles of dropped events cannot be rebuilt, so if there are any, clear deletes nothing and lets
+// the files be overwritten.
 func (r *Publisher) clear() error {
 	r.head = (statement.LogHead{})
 	if r.Events.First() > 0 {
@@ -223,7 +225,7 @@ func (r *Publisher) clear() error {
 	return os.RemoveAll(filepath.Join(r.Dir, tileDir))
 }
 
-// growTo writes the files of the first size events.
+// growTo extends the published files to the given number of events.
 func (r *Publisher) growTo(size uint64) error {
 	if err := r.skipArchived(); err != nil {
 		return err
@@ -246,7 +248,7 @@ func (r *Publisher) growTo(size uint64) error {
 	return nil
 }
 
-// growBundle appends the events up to size, which must all belong to one bundle.
+// growBundle extends the published files to the given number of events. The new events must all belong to one bundle.
 func (r *Publisher) growBundle(size uint64) error {
 	if _, end := r.sealedBundles(); end > 0 {
 		return r.growCompressed(size)
@@ -327,7 +329,7 @@ func (r *Publisher) files() audit.Source { return tiles.FromFS(os.DirFS(r.Dir)) 
 // Read returns a published file: the newest checkpoint, or a tile that it covers. It never returns an altered file.
 func (r *Publisher) Read(path string) ([]byte, error) { return r.read(path, true) }
 
-// ReadOwn is Read, but asks no other broker for an old tile.
+// ReadOwn is like Read, but never fetches a missing tile from another broker.
 func (r *Publisher) ReadOwn(path string) ([]byte, error) { return r.read(path, false) }
 
 func (r *Publisher) read(path string, ask bool) ([]byte, error) {
@@ -425,7 +427,7 @@ func (r *Publisher) removeLeftovers() error {
 	})
 }
 
-// isUnfinished reports whether an interrupted write or link left a file.
+// isUnfinished reports whether a file is a leftover of an interrupted write or link.
 func isUnfinished(name string) bool {
 	return atomicfile.IsTemporary(name) || strings.HasSuffix(name, ".tmp")
 }

@@ -40,9 +40,10 @@ func ForKey(key statement.Key) Sender { return Sender("the key " + key.Fingerpri
 
 // Limiter limits how fast each sender may send statements.
 type Limiter struct {
-	KeepAll bool       // ignore maxSenders; for known users and hosts, whose number is bounded
-	Burst   int        // 0: defaultBurst
-	Refill  rate.Limit // 0: rateRefill
+	// KeepAll disables the maxSenders limit. It is for known users and hosts, whose number is bounded.
+	KeepAll bool
+	Burst   int        // 0 means defaultBurst
+	Refill  rate.Limit // 0 means rateRefill
 
 	mu      sync.Mutex // guards the map, its buckets and sweptAt
 	buckets map[Sender]*bucket
@@ -63,7 +64,7 @@ type bucket struct {
 
 func (b *bucket) left(now statement.Time) float64 { return b.tokens.TokensAt(max(b.at, now).Std()) }
 
-// Take removes weight tokens from the sender's bucket, or returns an error if it has too few.
+// Take removes the given number of tokens from the sender's bucket, or returns an error if it has too few.
 func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -39,9 +39,10 @@ func (s *Size) UnmarshalText(text []byte) error {
 }
 
 const (
-	block       = 4 << 10 // disk space used by a directory or by the smallest file
-	pieceExtra  = 300     // bytes of overhead per chunk: its line prefix and its journal line
-	tightFactor = 100     // multiplies a chunk's cost to its host when the store is over 80% full
+	block      = 4 << 10 // disk space used by a directory or by the smallest file
+	pieceExtra = 300     // bytes of overhead per chunk: its line prefix and its journal line
+	// A chunk counts this many times against its host's allowance when the store is over 80% full.
+	tightFactor = 100
 )
 
 // cost estimates the disk space, in bytes, needed to add chunks to the file.
@@ -83,9 +84,9 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// checkRoom returns an error if cost bytes do not fit, and otherwise charges them to the host's share, unless host is
-// "". The last fifth of the capacity is reserved for hosts that send little, so that one host cannot crowd out the
-// others by using its full share for months.
+// checkRoom returns an error if the given number of bytes does not fit. Otherwise it charges them to the host's
+// allowance, if a host is given. The last fifth of the capacity is reserved for hosts that send little, so that one
+// host cannot crowd out the others by using its full allowance for months.
 func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	u := s.Usage()
 	if cost > u.Room {

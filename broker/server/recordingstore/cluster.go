@@ -25,7 +25,7 @@ type Cluster struct {
 
 	second atomic.Int64 // index of the broker that last accepted a second copy; Put tries it first
 
-	mu     sync.Mutex // guards behind
+	mu     sync.Mutex // guards the map below
 	behind map[statement.BrokerName]int64
 }
 
@@ -134,7 +134,7 @@ func askAll[P api.Recordings | api.Pieces](ctx context.Context, c *Cluster, here
 	return pages, unanswered, nil
 }
 
-// list is the beginning of a sorted list, or all of it.
+// list holds a sorted list that may have been truncated.
 type list[T any] struct {
 	items []T
 	more  bool

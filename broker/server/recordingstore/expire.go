@@ -28,7 +28,8 @@ func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed state
 		s.noteDamage(path)
 		stored = policy.Retention{Keep: policy.MaxKeep}
 	}
-	is := cmp.Or(stored, policy.Retention{Keep: longest}).Follow(wanted, agreed) // this broker's clock may be behind
+	// Use the brokers' agreed time, because this broker's clock may be behind.
+	is := cmp.Or(stored, policy.Retention{Keep: longest}).Follow(wanted, agreed)
 	if is == stored {
 		return is.At(now), nil
 	}
@@ -38,9 +39,11 @@ func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed state
 // expired reports whether a chunk received at the given time was past the retention period when Expire last ran.
 func (s *Store) expired(received statement.Time) bool { return int64(received) < s.keptFrom.Load() }
 
-// Expire deletes the chunks of each day that ended at least keep ago, and frees idle caches. longest is the longest
-// retention period of any policy revision. agreed is a time that most brokers' clocks have reached, so that one wrong
-// clock cannot cause a deletion. Only one call may run at a time.
+// Expire deletes the chunks of each day that is past the retention period, and frees idle caches. Only one call may run
+// at a time.
+//
+// Its arguments are the current retention period, the longest period in any policy revision, and a time that most
+// brokers' clocks have reached. Using that time keeps one wrong clock from causing a deletion.
 func (s *Store) Expire(ctx context.Context, keep, longest statement.Seconds, agreed statement.Time) error {
 	s.forgetIdle()
 	s.forgetWholeShares()
@@ -56,8 +59,8 @@ func (s *Store) Expire(ctx context.Context, keep, longest statement.Seconds, agr
 	return failed
 }
 
-// expireJournal trims the recordings that a journal names, and then removes it. It also trims those that began on its
-// day, which covers lines that the journal has lost.
+// expireJournal deletes the expired chunks of the recordings in a journal, and then the journal itself. It also covers
+// all recordings that began on that day, in case the journal has lost lines.
 func (s *Store) expireJournal(ctx context.Context, name string, day statement.Time) (failed error) {
 	for offset, more := int64(0), true; more && ctx.Err() == nil; {
 		page, err := s.Journal(name, offset)

@@ -23,14 +23,14 @@ type journals struct {
 	mu   sync.Mutex // guards the fields below; held while writing lines, but not during fsync
 	all  map[string]*journal
 	own  map[statement.Time]*journal // the journals that this process created, by day
-	used int64                       // the sum of all totals
+	used int64                       // the sum of journal.total over all journals, in bytes
 }
 
 type journal struct {
 	name  string
 	day   statement.Time
 	size  int64
-	total int64 // disk space used by the chunks that it lists, in bytes
+	total int64 // disk space used by this journal's chunks, in bytes
 }
 
 func (js *journals) open(dir string) error {
@@ -74,8 +74,8 @@ func (j *journal) readEnd(path string) error {
 	return err
 }
 
-// note durably appends journal lines for chunks received on one day, then calls write to store the chunks. If that
-// fails, their cost is subtracted from the usage again.
+// note durably appends journal lines for chunks received on one day, then calls write() to store the chunks. On
+// failure, the chunks do not count towards disk usage.
 func (js *journals) note(r api.Recording, pieces []Verified, cost int64, write func() error) error {
 	j, out, err := js.append(r, pieces, cost)
 	if err != nil {

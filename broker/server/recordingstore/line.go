@@ -17,9 +17,11 @@ import (
 // line is one line of a recording or journal file, in the format "CRC VALUE NUMBER SUM REST". Each line has its own
 // checksum, so damage loses only the affected lines.
 type line struct {
-	value int64 // recording: when the chunk was received; journal: running total of bytes used
+	// In a recording file, value is when the chunk was received. In a journal, it is the running total of bytes used.
+	value int64
 	key   api.PieceKey
-	rest  []byte // recording: the chunk's JSON; journal: the recording's name
+	// In a recording file, this is the chunk's JSON. In a journal, it is the recording's name.
+	rest []byte
 }
 
 const maxLine = recording.MaxPiece + 256
@@ -46,8 +48,8 @@ func parseLine(data []byte) (l line, whole bool) {
 // span is where a line is in its file.
 type span struct{ offset, length int64 }
 
-// scanLines calls take for each intact line in part of a file, until take returns false. take must not retain
-// line.rest. scanLines returns the offset at which it stopped, and whether it skipped damaged lines.
+// scanLines passes each intact line in part of a file to the callback, until that returns false. The callback must not
+// retain line.rest. The results are the offset reached, and whether damaged lines were skipped.
 func scanLines(f io.ReaderAt, part span, take func(line, span) bool) (end int64, damaged bool, err error) {
 	r := bufio.NewReaderSize(io.NewSectionReader(f, part.offset, part.length), int(min(part.length+1, maxLine)))
 	for end = part.offset; ; {

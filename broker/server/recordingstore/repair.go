@@ -23,11 +23,11 @@ const (
 	recheckDays   = 90          // every chunk is reread once in this many days, to detect bit rot
 )
 
-// copied is copied.json: how far this broker has copied from each other one.
+// copied is the content of copied.json: how much of each other broker's journals this broker has copied.
 type copied map[statement.BrokerName]progress
 
 type progress struct {
-	Rechecked statement.Time `json:"rechecked"` // the last day on which follow checked which journals are due for rereading
+	Rechecked statement.Time `json:"rechecked"` // the day of the last check for journals that are due for rereading
 	Offsets   api.Journals   `json:"offsets"`
 }
 

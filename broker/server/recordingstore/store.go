@@ -47,7 +47,7 @@ type Store struct {
 	stored, damaged atomic.Uint64
 }
 
-// Open makes or opens a directory. It reads the last line of each journal, and no recording.
+// Open opens the store's directory, creating it if necessary. It reads only the last line of each journal.
 func Open(config Config) (*Store, error) {
 	s := &Store{config: config, seed: maphash.MakeSeed(), shares: map[statement.HostName]*rate.Limiter{}}
 	for i := range s.shards {
@@ -97,7 +97,7 @@ func (s *Store) Put(piece Verified) error {
 	r := api.RecordingOf(piece.Header)
 	return s.withFile(r, func(f *file) error {
 		if _, has := f.find(piece.key); has {
-			return syncFile(f.path) // the process that wrote it may have been killed before its sync
+			return syncFile(f.path) // the process that wrote the chunk may have been killed before syncing it
 		}
 		if len(f.pieces) >= maxPieces {
 			return broker.Refusef(broker.Invalid, "", "recording %s has reached the limit of %d chunks", r.ID, len(f.pieces))
