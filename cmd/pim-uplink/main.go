@@ -80,7 +80,7 @@ func run(log *slog.Logger) error {
 	return server.Serve(ctx, listeners[0])
 }
 
-// feedWatchdog tells systemd that this process runs, until ctx ends.
+// feedWatchdog periodically notifies systemd's watchdog that this process is alive, until ctx ends.
 func feedWatchdog(ctx context.Context, log *slog.Logger) {
 	limit, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || limit == 0 {

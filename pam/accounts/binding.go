@@ -23,13 +23,13 @@ import (
 // their Subject there.
 type Owner struct {
 	Person  statement.Person `json:"person,omitzero"`
-	Since   uint64           `json:"since,omitzero"` // the revision from which Person is listed without a gap
+	Since   uint64           `json:"since,omitzero"` // the policy revision since which Person has been listed continuously
 	Issuer  string           `json:"issuer,omitzero"`
 	Subject string           `json:"subject,omitzero"`
 }
 
-// OwnersOf returns all identities of a grant's holder. A new account is bound to the first. An SSO user who is later
-// added to the policy keeps their account if the policy names their subject.
+// OwnersOf returns all identities of a grant's holder. A new account is bound to the first identity. An SSO user who is
+// later added to the policy keeps their account if the policy names their OIDC subject.
 func OwnersOf(chain policy.Chain, g broker.Grant) (owners []Owner) {
 	doc := chain.Current()
 	entry, listed := doc.People[g.Person]
@@ -46,7 +46,7 @@ func OwnersOf(chain policy.Chain, g broker.Grant) (owners []Owner) {
 	return owners
 }
 
-// Binding says whom an account was made for.
+// Binding records which user an account was created for.
 type Binding struct {
 	Account statement.Account `json:"account"`
 	Owner   Owner             `json:"owner"`
@@ -55,12 +55,12 @@ type Binding struct {
 // Files holds the paths of a host's account files.
 type Files struct {
 	Bindings string // directory with a file for each uid that Make has assigned
-	Noted    string // directory with a file for each other local account that an SSO user had a grant for
+	Noted    string // directory with a file for each local account that an SSO user had a grant for, unless Make created the account
 	Passwd   string
 	Shadow   string
 }
 
-// Machine has the paths of a host. pam/module/ownaccounts.c has the same.
+// Machine holds the paths that are used on a real host. They must match those in pam/module/ownaccounts.c.
 var Machine = Files{Bindings: "/etc/pim-ssh-accounts", Noted: "/var/lib/pim-ssh/directory-accounts",
 	Passwd: system.PasswdFile, Shadow: "/etc/shadow"}
 
@@ -105,7 +105,7 @@ func (f Files) save(path string, content any) error {
 	return atomicfile.Write(path, append(data, '\n'), 0o600)
 }
 
-// Made returns the accounts that Make has made and that still exist, under the names that they have now.
+// Made returns the accounts that pim-ssh created and that still exist, under their current names.
 func (f Files) Made() (system.Passwd, error) {
 	bound, errBound := f.boundUIDs()
 	passwd, err := system.ReadPasswd(f.Passwd)
@@ -125,7 +125,7 @@ func (f Files) MadeNames() (names []statement.Account) {
 // Unbound returns an error, by account name, for each created account whose binding is lost or damaged. No grant gives
 // access to such an account.
 func (f Files) Unbound() map[string]error {
-	made, _ := f.Made() // readBinding fails for the same cause, and doctor reads passwd itself
+	made, _ := f.Made() // errors show up elsewhere: readBinding fails for the same cause, and doctor reads passwd itself
 	unbound := map[string]error{}
 	for _, account := range made {
 		if _, err := f.readBinding(account.UID); err != nil {
@@ -135,7 +135,7 @@ func (f Files) Unbound() map[string]error {
 	return unbound
 }
 
-// CheckOwner refuses an account that was made for somebody else than the holder of a grant. It reads local files only.
+// CheckOwner refuses an account that was created for anyone but the grant's holder. It reads only local files.
 func (f Files) CheckOwner(chain policy.Chain, g broker.Grant, account statement.Account) error {
 	passwd, err := system.ReadPasswd(f.Passwd)
 	local, found := passwd.Find(string(account))

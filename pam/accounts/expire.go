@@ -18,7 +18,7 @@ const expiredOn = "2"
 // Run runs a tool that changes the machine.
 type Run func(ctx context.Context, tool string, args ...string) ([]byte, error)
 
-// Expire expires the made accounts that have no expiry.
+// Expire marks the accounts that pim-ssh created as expired, except those that already have an expiry date.
 func (f Files) Expire(ctx context.Context, run Run) error {
 	return f.changeExpiry(ctx, run, "", expiredOn)
 }

@@ -25,13 +25,14 @@ func looksMade(a system.Account) bool { return a.UID >= MinUID && a.Comment == m
 
 // Order tells Make which account name a user must have.
 type Order struct {
-	Account  statement.Account `json:"account"`
-	Owners   []Owner           `json:"owners"`             // see OwnersOf
-	Claimed  ClaimTime         `json:"claimed,omitzero"`   // zero if the name is from the policy
-	Reserved []uint32          `json:"reserved,omitempty"` // uids of the accounts that the policy or host.yaml names
+	Account statement.Account `json:"account"`
+	Owners  []Owner           `json:"owners"` // all identities of the user; see OwnersOf
+	// When the identity provider supplied the account name; zero if the name is from the policy.
+	Claimed  ClaimTime `json:"claimed,omitzero"`
+	Reserved []uint32  `json:"reserved,omitempty"` // uids of the accounts that the policy or host.yaml names
 }
 
-// OrderFor returns the order for the account of a grant's holder.
+// OrderFor returns the Order that Make needs to create the account of a grant's holder.
 func OrderFor(chain policy.Chain, g broker.Grant) Order {
 	o := Order{Account: g.Account, Owners: OwnersOf(chain, g)}
 	if g.SignIn.ProvidersWord() {
@@ -50,11 +51,12 @@ type Maker struct {
 	NameService NameService
 }
 
-// Make creates, renames or repairs an account so that the owner has it under the ordered name. It does nothing if the
-// name is that of an account which it did not create. It may be called again after it was interrupted at any point, but
-// never twice at once.
+// Make creates, renames or repairs the user's account so that it is named o.Account. It does nothing if that name
+// belongs to an account that pim-ssh did not create. Make can safely be repeated after an interruption, but must not
+// run concurrently.
 //
-// Sudo rules and group memberships go by name, so the caller must make sure that no other user's grant has this one.
+// Sudo rules and group memberships refer to accounts by name, so the caller must make sure that no other user's grant
+// uses this name.
 func (m Maker) Make(ctx context.Context, o Order) error {
 	if err := o.check(); err != nil {
 		return err
@@ -95,7 +97,7 @@ func (m Maker) Make(ctx context.Context, o Order) error {
 	return m.complete(ctx, own, o.Claimed)
 }
 
-// check accepts the names that the useradd of every supported system takes, unless they are dangerous.
+// check validates the order. The account name must be safe, and useradd must accept it on every supported system.
 func (o Order) check() error {
 	const first = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 	name := string(o.Account)
@@ -113,7 +115,7 @@ func (o Order) check() error {
 	return nil
 }
 
-// checkGroup refuses the name of a group that does not belong to a created account.
+// checkGroup fails if a group with this name exists, unless the group belongs to an account that pim-ssh created.
 func (m Maker) checkGroup(ctx context.Context, all []record, name statement.Account) error {
 	group, err := m.NameService.entry(ctx, "group", string(name))
 	fields := strings.Split(group+"::", ":")
@@ -134,7 +136,8 @@ func (m Maker) bind(ctx context.Context, all []record, o Order) (*record, error)
 	r := &record{uid: uid, Binding: Binding{o.Account, o.Owners[0]}}
 	r.Home = filepath.Join(m.Homes, string(o.Account))
 	if slices.ContainsFunc(all, func(other record) bool { return other.Home == r.Home }) {
-		r.Home = filepath.Join(m.Homes, fmt.Sprintf("%d-%s", uid, o.Account)) // no name begins with a digit
+		// Cannot clash with another home, because no account name begins with a digit.
+		r.Home = filepath.Join(m.Homes, fmt.Sprintf("%d-%s", uid, o.Account))
 	}
 	if err := r.checkHome(); err != nil {
 		return nil, err
@@ -146,7 +149,7 @@ func (m Maker) bind(ctx context.Context, all []record, o Order) (*record, error)
 	return r, m.saveBinding(uid, r.Binding)
 }
 
-// complete adds whatever is missing of a bound account, and then marks it as complete.
+// complete creates or repairs an account whose binding is saved, and then marks the account as complete.
 func (m Maker) complete(ctx context.Context, r *record, claimed ClaimTime) error {
 	step := m.repair
 	if r.login == "" {
@@ -154,7 +157,7 @@ func (m Maker) complete(ctx context.Context, r *record, claimed ClaimTime) error
 	}
 	err := step(ctx, r)
 	r.IsComplete = err == nil
-	if claimed.isAfter(r.Claimed) { // also after a failure, because the account has the name by now
+	if claimed.isAfter(r.Claimed) { // update the time even after a failure, because the account already has the name
 		r.Claimed = claimed
 	}
 	return errors.Join(err, m.saveState(r))

@@ -38,7 +38,7 @@ func (n NameService) Knows(ctx context.Context, account statement.Account) (bool
 	return false, nil
 }
 
-// entry returns a line of a database, or "" if it has none for the key.
+// entry looks up a key in a getent database. It returns the matching line, or "" if there is none.
 func (NameService) entry(ctx context.Context, database, key string) (string, error) {
 	const notFound = 2 // getent's exit code
 	out, err := system.Runner{Timeout: system.NameServiceTimeout}.Run(ctx, "getent", database, "--", key)

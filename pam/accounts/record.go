@@ -12,12 +12,12 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// record is all that the host knows about a uid that it has bound.
+// record is everything that the host knows about a uid that it has assigned to a user.
 type record struct {
 	Binding
 	state
 	uid   uint32
-	login statement.Account // its name in passwd; "" if it is not there
+	login statement.Account // the account's name in /etc/passwd; "" if the uid is not there
 }
 
 // state is stored beside the binding, because release 0.3.0 refuses a binding with other fields. It has no say in who
@@ -47,7 +47,8 @@ func (f Files) NeedsRepair(account statement.Account) bool {
 	return found && !f.readState(local.UID).IsComplete
 }
 
-// hasName ignores case, as sudo does. During a rename an account has two names.
+// hasName reports whether the account has this name, ignoring case as sudo does. During a rename an account has two
+// names.
 func (r record) hasName(name statement.Account) bool {
 	return r.Account.Folded() == name.Folded() || r.login.Folded() == name.Folded()
 }

@@ -18,7 +18,8 @@ import (
 // formerPrefix, followed by the uid, is the name of an account whose own name has gone to another user.
 const formerPrefix = "pim-former-"
 
-// ClaimTime orders the names that an identity provider has claimed, so that a replayed grant does not undo a rename.
+// ClaimTime is when an identity provider supplied an account name. The newest name wins, so that a replayed grant does
+// not undo a rename.
 type ClaimTime struct {
 	SignedIn  statement.Time `json:"signed_in,omitzero"`
 	Requested statement.Time `json:"requested,omitzero"` // a provider may issue many tokens for one login
@@ -28,8 +29,9 @@ func (c ClaimTime) isAfter(other ClaimTime) bool {
 	return cmp.Or(cmp.Compare(c.SignedIn, other.SignedIn), cmp.Compare(c.Requested, other.Requested)) > 0
 }
 
-// planRenames returns the owner's account, or nil if they need a new one, and the accounts that must give up the name.
-// Release 0.3.0 created an account for each name of a user. The one with the name is preferred, and then the last.
+// planRenames returns the user's existing account, or nil if they need a new one. It also returns the other accounts
+// that must give up the name. A user may have several accounts, because release 0.3.0 created one for each name. The
+// account with the wanted name is preferred, and otherwise the last in the list.
 func (m Maker) planRenames(all []record, o Order) (own *record, others []*record, err error) {
 	for _, r := range all {
 		isOwn := slices.Contains(o.Owners, r.Owner)
@@ -71,8 +73,8 @@ func (m Maker) rename(ctx context.Context, r *record, to statement.Account) erro
 		return err
 	}
 
-	// usermod replaces passwd, shadow and group one by one. If it was killed in between, only going back to the name in
-	// the binding reunites the account with its expiry date and its groups.
+	// usermod updates passwd, shadow and group one by one, and an earlier run may have been killed in between. So first
+	// restore the name in the binding, which gives the account back its expiry date and groups.
 	for _, name := range []statement.Account{r.Account, to} {
 		if err := m.setName(ctx, r, name); err != nil {
 			return err

@@ -23,7 +23,8 @@ var defaultUIDs = UIDRange{2_010_000_000, 2_139_999_999}
 // UIDRange has the uids for new accounts, including First and Last. The zero value stands for the default range.
 type UIDRange struct{ First, Last uint32 }
 
-// NewUIDRange checks a range that an administrator has chosen. Some programs take uids from 2^31 on for negative.
+// NewUIDRange validates a range that an administrator has chosen. It rejects uids of 2^31 and above, which some
+// programs treat as negative.
 func NewUIDRange(first, last int64) (UIDRange, error) {
 	switch {
 	case first < MinUID || last < first || last > math.MaxInt32:
@@ -35,8 +36,8 @@ func NewUIDRange(first, last int64) (UIDRange, error) {
 	return UIDRange{uint32(first), uint32(last)}, nil
 }
 
-// chooseUID returns a uid that nothing here has. The search begins at a hash of the owner, so that they usually get the
-// same uid on each host, and another user gets another one even if all bindings are lost.
+// chooseUID returns an unused uid. The search begins at a hash of the owner. So a user usually gets the same uid on
+// every host, and different users get different uids even if all bindings are lost.
 func (m Maker) chooseUID(ctx context.Context, all []record, o Owner) (uint32, error) {
 	if len(all) >= MaxAccounts {
 		return 0, fmt.Errorf("this host has reached its limit of %d created accounts: provide accounts from a "+

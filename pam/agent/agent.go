@@ -27,8 +27,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Units runs the processes of each grant in a unit and ends them when the window is over, whether or not the agent
-// lives. expiry.Systemd implements it.
+// Units runs the processes of each grant in a systemd unit, and kills them when the grant ends, even if the agent is
+// down. expiry.Systemd implements it.
 type Units interface {
 	// Open is idempotent, and keeps a unit that is active already.
 	Open(ctx context.Context, w expiry.Window) (system.Cgroup, error)
@@ -45,8 +45,8 @@ type Units interface {
 
 // Connection is this host's link to the brokers. It is not trusted.
 type Connection interface {
-	// CatchUp dials at once if there is no working stream. It reports whether the ledger has just got the brokers' list,
-	// or a provider's keys.
+	// CatchUp connects to a broker at once if there is no working stream. It reports whether the ledger has just
+	// received the list of grants, or an identity provider's keys.
 	CatchUp(context.Context) bool
 	// Findings returns what is wrong with the connection.
 	Findings() []finding.Finding
@@ -76,9 +76,9 @@ type Config struct {
 
 	// Lookup asks the machine's own user database.
 	Lookup func(account statement.Account) (uid uint32, err error)
-	// NameServiceHangs reports whether Lookup gets no answer for accounts of a directory. It may be nil.
+	// NameServiceHangs reports whether account lookups in a directory service are hanging. It may be nil.
 	NameServiceHangs func() bool
-	// Exempt returns the accounts whose sudo rules enforce keeps.
+	// Exempt returns the accounts that keep their existing sudo rules when the host enforces.
 	Exempt func() []statement.Account
 	// ExemptKeys returns the keys that host.yaml exempts. It may be nil.
 	ExemptKeys func() []policy.ExemptKey
@@ -99,7 +99,7 @@ type Config struct {
 
 // Agent is pim-hostd at run time. New recovers the state of an earlier agent, and Run serves until its context ends.
 //
-// The lock order is a window's gate, then the locks of the sessions. No other lock is held while one is taken.
+// A window's gate lock is taken before the session registry's locks. No other lock may be held when taking either.
 type Agent struct {
 	config   Config
 	ledger   *ledger.Ledger
@@ -115,10 +115,10 @@ type Agent struct {
 	sudo         atomic.Pointer[sudoers.Tools] // Config.Tools, adapted to this host's sudo by probeSudo
 	groups       *groups.Memberships
 	terminals    *terminals.Notifier
-	status       func() string // Sockets.Status
+	status       func() string // returns the status text; copied from Sockets.Status
 
 	loop      loopState
-	wake      clock.Event // starts a round of the loop; the ledger sets it too
+	wake      clock.Event // starts a round of the agent's loop; the ledger also sets this event
 	reload    clock.Event // makes the loop read the state directory again
 	rounds    rounds
 	progress  progress
@@ -132,19 +132,20 @@ type Agent struct {
 	// writeRulesFile is sudoers.Tools.WriteRules. TestLyingBrokers replaces it, because it starts two programs.
 	writeRulesFile func(sudoers.Tools, context.Context, string, broker.Grant) error
 
-	// maxConnections is how many connections stay open for sessions. Beyond it, sudo asks in open_session too.
+	// maxConnections is how many sessions may keep their connection to the agent open. Above this limit, sudo must ask
+	// the agent again in PAM's open_session.
 	maxConnections int
 
-	// For cgrouplock.go.
+	// The following fields are used to keep cgroup moves fast; see cgrouplock.go.
 	startExpected    clock.Event  // a login or sudo run is about to start
-	startLikelyUntil atomic.Int64 // boottime
+	startLikelyUntil atomic.Int64 // boottime until which a login or sudo run is likely to start
 	lastMove         atomic.Int64 // boottime at which a process was last moved into a session
 }
 
 // Directories in RunDir.
 const (
 	sudoersDir  = "sudoers.d"
-	openDir     = "open" // window files
+	openDir     = "open" // holds a windowFile for each grant that is set up
 	sessionsDir = "sessions"
 )
 

@@ -32,8 +32,8 @@ import (
 // Other files supply grants and reasons to refuse. They never touch a verdict's allow field, and call nothing here but
 // answer. TestOnlyOneFileAllows checks both.
 
-// answer decides one question, and denies what it cannot decide. It also returns the verdict, which says what remains
-// to be done after the answer is sent.
+// answer decides one query from sshd or sudo, and denies if it cannot decide. It also returns the verdict, which says
+// what remains to be done after the answer is sent.
 //
 // sshd asks three times for one login: about the certificate (answerPrincipals), about the account (judgeLogin), and
 // about both (openLogin). Only the last starts a session, and it relies on neither of the others.
@@ -170,7 +170,7 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 		return verdict{}
 	}
 
-	// The index comes first, so that a login does not get slower as the ledger grows.
+	// Search the index of open grants first, so that a login does not get slower as the ledger grows.
 	v := firstActive(a.ledger.FindAmong(a.openGrants.forLogin(account), givesAccount))
 	if !v.allow {
 		v = firstActive(a.ledger.Find(givesAccount))
@@ -188,7 +188,8 @@ func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, v
 	s := a.Snapshot()
 	hint := "ssh " + text.ShellWord(string(account)+"@"+string(s.Host.Name))
 	if len(grants) == 0 {
-		// The module asks because it saw such a membership, so one is beginning or ending at this moment.
+		// The PAM module asks only if it saw a group membership from a grant, so that membership is being added or
+		// removed right now.
 		return nil, deny(fmt.Errorf("a grant is changing the groups of %q right now", account), hint)
 	}
 
@@ -212,7 +213,8 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	account := statement.Account(q.User)
 	session := system.Session{Service: q.Service, Account: account}
 
-	// This case must come first. The next one checks no certificate, and brokers can sign any.
+	// Check for a grant's certificate first. The personal-account case below checks no certificate, and brokers can
+	// sign any certificate.
 	keys := grantCertificates(q.AuthInfo)
 	claimsOwnAccount := len(keys) > 0 && !a.isGrantOnly(account)
 	if claimsOwnAccount {
@@ -241,8 +243,8 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
 }
 
-// openOwnLogin is openLogin for a grant's certificate at an account that no role names. Other authentication methods
-// may accompany the certificate, because the host's own sshd settings apply to such an account.
+// openOwnLogin decides a login that uses a grant's certificate for an account that no role names. Other authentication
+// methods may accompany the certificate, because the host's own sshd settings apply to such an account.
 func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.Session, p *system.Peer) verdict {
 	cert, err := certs.Parse([]byte(keys[0]))
 	if len(keys) > 1 {
@@ -258,7 +260,7 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 	grants := []ledger.Grant{g}
 	session.Record = g.Record
 
-	// The session keeps its Unix groups for life, so it must also end with each grant that gave one.
+	// A session keeps its Unix groups until it exits, so it must also end when any grant that gave it a group ends.
 	hasGrantedGroups := len(a.groupGrants(session.Account, true)) > 0
 	if hasGrantedGroups {
 		others, v := a.judgePersonalLogin(session.Account)
@@ -295,8 +297,8 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 	}
 	reported := live[0].Stem
 
-	// The command line is the caller's claim, so it only narrows the grants and the accounts in this answer. If the run
-	// continues as any other account, the module asks again in open_session.
+	// The caller can fake the command line, so it is used only to narrow the grants and accounts in this answer. If
+	// sudo then runs the command as another account, the PAM module asks again in open_session.
 	cmdline := p.Cmdline()
 	run, known := sudoers.ParseCmdline(cmdline)
 	as := a.runAs(live, run.As)
@@ -382,8 +384,8 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 		return deny(err, "").under(grants[max(0, demands)].Stem)
 	}
 
-	// Every gate is held until the session is registered, so that no grant can end in between and miss it. This cannot
-	// deadlock: only the loop locks gates for writing, one at a time.
+	// Hold each grant's gate lock until the session is registered, so that no grant can end in between and miss the
+	// session. This cannot deadlock: only the agent's loop takes these locks for writing, one at a time.
 	var held []*window
 	for _, g := range grants {
 		held = append(held, cmp.Or(a.windows.find(g.Stem), &window{stem: g.Stem}))
@@ -415,7 +417,7 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 	}
 	a.lastMove.Store(int64(now.Boot))
 	if err == nil {
-		err = p.CheckAlive() // otherwise the pid that was moved may have been another process's
+		err = p.CheckAlive() // if the caller has exited, its pid may have been reused, and the wrong process moved
 	}
 	if err != nil {
 		a.sessions.markDisconnected(s.N)

@@ -20,12 +20,12 @@ import (
 type verdict struct {
 	allow bool
 	left  time.Duration // how long the session may last, if a grant allows it
-	grant broker.Stem   // the grant that allows it, or that a refused caller is known to hold
+	grant broker.Stem   // the grant that allows the session, or that a refused caller is known to hold
 	// started is the session that the calling process was moved into. Its Stem is empty if the process was not moved.
 	started     system.Session
 	runAs       string // in sudo's account phase: the accounts that the session may run commands as
 	afterAnswer func() // what is left to do once the answer is given; may be nil
-	why         error  // for the journal, on a denial
+	why         error  // the reason for a denial, which is logged
 	hint        string // for the user, on a denial: the command to try next
 }
 
@@ -37,8 +37,8 @@ func (v verdict) under(grant broker.Stem) verdict {
 	return v
 }
 
-// DoctorRemoteHost is the remote host in doctor's own account question. No host can have this name. The question is
-// refused like any other, and the refusal is not reported.
+// DoctorRemoteHost is the remote host name that pim-hostd doctor sends in its test query. No real host can have this
+// name. The agent refuses the query as usual, but does not report the refusal.
 const DoctorRemoteHost = "pim-hostd doctor"
 
 // timeLeft returns how long a session that starts now may last, or why the grant cannot start one. Every login and sudo

@@ -46,7 +46,8 @@ func (a *Agent) listLogins(logins map[statement.Account]bool) {
 	}
 }
 
-// loginsOn returns the accounts that roles give logins to on a host, with finding.OwnAccounts for users' own.
+// loginsOn returns the accounts on a host that roles allow logins to. The key finding.OwnAccounts stands for users'
+// personal accounts.
 func loginsOn(doc *policy.Document, host broker.Host) map[statement.Account]bool {
 	logins := map[statement.Account]bool{}
 	for _, role := range doc.Roles {

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// errPolicyUnsaved keeps an older revision from counting as applied: pim-hostd enforce reads the policy from the disk.
+// errPolicyUnsaved means that the current revision is not on disk yet. pim-hostd enforce reads the policy from disk, so
+// it would apply an older revision.
 var errPolicyUnsaved = errors.New("it is not saved yet, because the disk of the state directory is full, read-only or hung")
 
 // applyPolicies updates /etc after each policy revision, including revisions that arrived while the agent was stopped.

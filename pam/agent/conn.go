@@ -39,8 +39,8 @@ func newConn(socket *net.UnixConn) (*Conn, error) {
 	return c, errors.Join(err, c.SetDeadline(deadline))
 }
 
-// detach returns the connection without a deadline, and makes Close of c leave it open. The caller has to close the
-// returned one.
+// detach returns a copy of the connection that has no deadline and stays open after c.Close. The caller must close the
+// copy.
 func (c *Conn) detach() *Conn {
 	kept := *c
 	c.detached = true
@@ -88,7 +88,8 @@ func (c *Conn) Close() error {
 // errLate is wrapped by the error of a question whose caller stopped waiting, or did not ask in time.
 var errLate = errors.New("the caller timed out or was interrupted")
 
-// readQuestion waits for a slow caller as long as that caller would wait for us, but only briefly once ctx has ended.
+// readQuestion reads one query. It waits as long as the PAM module waits for an answer, but only briefly once ctx has
+// ended.
 func readQuestion(ctx context.Context, conn *Conn) (wire.Question, error) {
 	if err := conn.SetDeadline(time.Now().Add(moduleWait)); err != nil {
 		return nil, err

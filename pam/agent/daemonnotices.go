@@ -21,8 +21,8 @@ import (
 // it on the user's terminal, in sudo's output when the command exits, and in the report of the grant's end.
 
 const (
-	daemonPause = 2 * time.Second // between two searches; the agent's other loops wake up at the same time
-	daemonAge   = time.Second     // a younger process may be about to exit
+	daemonPause = 2 * time.Second // the interval between searches for daemons; the agent's other loops wake up at the same time
+	daemonAge   = time.Second     // processes younger than this are ignored, because they may be about to exit
 )
 
 func daemonNotice(found []system.Stat, grant broker.Stem) string {
@@ -37,7 +37,7 @@ func (a *Agent) noticeAfterSudo(ctx context.Context, p *system.Peer) string {
 	if err != nil || !exists || s.Caller == "" {
 		return ""
 	}
-	s.Process.PID = p.PID // with -b, a child of the sudo that started the session
+	s.Process.PID = p.PID // with sudo -b, the caller is a child of the sudo that started the session
 	found := a.keepDHCPClient(ctx, s, daemons.Read(unit.Child(s.Name())))
 	if len(found) == 0 {
 		return ""
@@ -68,8 +68,8 @@ type searchedSession struct {
 	daemons []system.Stat
 }
 
-// tellOfDaemons warns about each daemon once in its own session, and once in each login of the same user, because the
-// command that started it may have had no terminal. Pass its result as before in the next call.
+// tellOfDaemons warns about each daemon once in the daemon's own session. It also warns in each login of the same user,
+// because the command that started the daemon may have had no terminal. Pass the returned map to the next call.
 func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) map[toldDaemon]bool {
 	var listeners, withDaemons []searchedSession
 	isYoung := func(p system.Stat) bool { return a.clock.Boot()-p.Started() < daemonAge }

@@ -14,8 +14,9 @@ import (
 // This file holds the one way in which a process leaves its grant's unit. If the DHCP client were killed, the host would
 // lose its address when the lease runs out, and not even break-glass could reach it.
 
-// keepDHCPClient hands a session's DHCP client to the system if its grant gives all of root, whose holder could start a
-// service anyway. It returns the daemons that remain in the session.
+// keepDHCPClient moves a session's DHCP client out of the grant's unit, so that it survives the grant. It does so only
+// if the grant gives full root, because such a user could start a service anyway. It returns the daemons that remain in
+// the session.
 func (a *Agent) keepDHCPClient(ctx context.Context, s system.Session, all daemons.Processes) (remaining []system.Stat) {
 	g, _ := a.ledger.Lookup(s.AllowedBy()) // an unknown grant gives nothing
 	givesRoot := slices.Contains(g.Accounts, "root") || slices.ContainsFunc(g.Sudo, policy.IsFullRoot)

@@ -113,8 +113,8 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 }
 
 // withhold ends a grant's sessions if its role has "on_finding: withhold" and the host has another way to get
-// privileges. Sessions of the expired grants that it extends are ended with those grants. The grant itself is not over,
-// so its window file stays, which keeps the window from getting longer when it opens again.
+// privileges. If the grant is an extension, sessions of the earlier grants are ended separately. The grant itself is
+// not over, so its saved deadline (the window file) is kept, and the grant cannot last longer when it opens again.
 func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 	if err := a.endAllButWindowFile(ctx, w); err != nil {
 		return fmt.Errorf("cannot end the sessions of a blocked grant: %w", err)

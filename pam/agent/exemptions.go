@@ -9,8 +9,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// mayBeExempt reports whether an account can be exempt for sudo, or for a key without a fixed command. enforce checks
-// the same, but a new policy applies here before it has reached /etc.
+// mayBeExempt reports whether an account can be exempt for sudo, or for a key without a fixed command. pim-hostd
+// enforce makes the same check, but the agent must apply a new policy even before /etc has been updated.
 func (a *Agent) mayBeExempt(account statement.Account) bool {
 	if !a.isGrantOnly(account) {
 		return !a.isPersonal(account)
@@ -25,8 +25,8 @@ func (a *Agent) mayBeExempt(account statement.Account) bool {
 	return !a.belongsToListedUser(account) && a.config.Accepts != nil && a.config.Accepts(risk)
 }
 
-// isExemptCaller reports whether a process may use sudo without a grant. The exemption of an account that a role gives
-// is for its services, so it is an error to use it under a grant.
+// isExemptCaller reports whether a process may use sudo without a grant. If a role gives access to an exempt account,
+// the exemption is only for that account's services, and a process under a grant gets an error.
 func (a *Agent) isExemptCaller(account statement.Account, p *system.Peer) (bool, error) {
 	if !slices.Contains(a.config.Exempt(), account) || !a.mayBeExempt(account) {
 		return false, nil

@@ -107,7 +107,7 @@ func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if err := a.saveWindowFile(w, *extension); err != nil {
 		return err
 	}
-	w.onMachine = true // not earlier, or the next attempt would move the timers without the file
+	w.onMachine = true // set only after the file is saved, or a retry would move the timers without the file
 	return nil
 }
 
@@ -141,8 +141,8 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	return true, err
 }
 
-// endContinuedSessions ends the sessions of the expired grants that an extension kept open. They are in those grants'
-// units, and must be gone before this host confirms the early end of the extension.
+// endContinuedSessions ends the sessions that an extension kept running after their own grants expired. Those sessions
+// run in the expired grants' units. They must be gone before this host confirms that the extension has ended early.
 func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g ledger.Grant) (isDone bool) {
 	isDone = true
 	for g.Extends != "" {

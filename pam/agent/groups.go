@@ -16,8 +16,8 @@ import (
 // groups.
 const loginDelay = 5 * time.Second
 
-// joinGroups makes sure that the account of a grant is in the grant's groups exactly while sessions may begin under the
-// grant.
+// joinGroups keeps the holder's account in a grant's Unix groups while the grant can start sessions, and removes the
+// account from them otherwise.
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && a.mayStart(s, "", g) == nil &&
 		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // a finding blocks only new memberships

@@ -24,10 +24,10 @@ import (
 // not need the user's own account.
 
 const (
-	// claimPatience is how long a new grant waits for its claim to be checked, so that it usually has to be set up only
-	// once.
+	// claimPatience is how long a new grant waits for its holder's account name to be checked, so that the grant
+	// usually has to be set up only once.
 	claimPatience = 300 * time.Millisecond
-	// How long to wait before checking a claim again. A new policy revision triggers a check at once.
+	// How long to wait before checking a claimed account name again. A new policy revision triggers a check at once.
 	refusedClaimPause  = 20 * time.Second
 	acceptedClaimPause = 10 * time.Minute
 )
@@ -36,7 +36,7 @@ const (
 // claim could not be checked.
 var errAccountTaken = errors.New("the identity provider must supply the user's own account name")
 
-// claimCheck is the last check of a grant's claim.
+// claimCheck is the result of the last check of the account name that a grant claims for its holder.
 type claimCheck struct {
 	revision uint64
 	account  statement.Account // the account that the check assigned to the grant
@@ -49,9 +49,9 @@ func needsAccount(g broker.Grant) bool {
 	return (len(g.Sudo) > 0 && g.SudoFrom == "") || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
 }
 
-// untilClaimIsChecked returns how much longer the loop waits for a grant's claim to be checked. After a restart it
-// waits longer if the holder is in the grant's groups, because opening the grant without them would end the holder's
-// sessions.
+// untilClaimIsChecked returns how much longer to wait for the holder's account name to be checked before opening a
+// grant. After a restart the wait is longer if the holder is in the grant's groups, because opening the grant without
+// those groups would end the holder's sessions.
 func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Duration {
 	if g.Claim == nil || g.IsClaimChecked || !needsAccount(*g.Claim) {
 		return 0
@@ -65,7 +65,8 @@ func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Dur
 	return w.claimSeenAt + claimPatience - now
 }
 
-// checkClaims checks the claims that are due after each round of the loop, until ctx ends.
+// checkClaims checks the account names that grants claim for their holders. It runs after each round of the agent's
+// loop, until ctx ends.
 func (a *Agent) checkClaims(ctx context.Context) {
 	checks := map[broker.Stem]claimCheck{}
 	for {
@@ -78,7 +79,8 @@ func (a *Agent) checkClaims(ctx context.Context) {
 	}
 }
 
-// checkDueClaims checks the claims that are due, and returns the latest check for each grant that has not ended.
+// checkDueClaims checks each claimed account name whose check is due. It returns the latest result for each grant that
+// has not ended.
 func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claimCheck) map[broker.Stem]claimCheck {
 	s := a.Snapshot()
 	checks := map[broker.Stem]claimCheck{}
@@ -120,7 +122,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 		a.ledger.SetAccount(g.Stem, g.Claim.Account, account)
 	}
 
-	for _, g := range unfinished { // last, because a repair that is slow or fails must lock nobody out
+	for _, g := range unfinished { // repair accounts last, so that a slow or failing repair locks nobody out
 		if err := a.makeAccount(ctx, s.Chain, g, others); err != nil {
 			a.log.Error("cannot repair an account; trying again", "account", g.Account, "error", err)
 			check := checks[g.Stem]
@@ -131,11 +133,11 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 	return checks
 }
 
-// otherAccounts are the reserved accounts, which a claim must not resolve to.
+// otherAccounts are the reserved accounts. An account name from an identity provider must not resolve to any of them.
 type otherAccounts struct {
 	whose map[statement.Account]string // why each account named in the policy or host.yaml is reserved
 	found system.Passwd                // the reserved accounts that exist on this host
-	err   error                        // set if looking them up failed
+	err   error                        // the error from looking up the reserved accounts
 }
 
 func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherAccounts {
@@ -168,7 +170,8 @@ func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherA
 	return &otherAccounts{whose, found, err}
 }
 
-// resolveClaim returns the account of this host that a claim leads to, under the name by which sudo knows it.
+// resolveClaim resolves an account name from an identity provider to an account on this host. It returns the name by
+// which sudo knows that account.
 func (a *Agent) resolveClaim(ctx context.Context, claimed statement.Account, others *otherAccounts) (statement.Account, error) {
 	if _, err := statement.ParseAccount(string(claimed)); err != nil {
 		return "", fmt.Errorf("%w; %w", err, errAccountTaken)

@@ -15,10 +15,10 @@ import (
 // nothing: callers check every grant that it returns.
 type index struct {
 	mu       sync.RWMutex               // guards the maps, and is held for one call
-	byCaller stemsBy[statement.Account] // by the account that runs sudo
-	byUID    stemsBy[uint32]            // by the uid that this account had when the grant opened
-	byHolder stemsBy[statement.Account] // by the user's own account
-	byLogin  stemsBy[statement.Account] // by the account that is logged in to
+	byCaller stemsBy[statement.Account] // grants by the account that runs sudo
+	byUID    stemsBy[uint32]            // grants by the uid that sudo's caller had when the grant opened
+	byHolder stemsBy[statement.Account] // grants by the holder's own account
+	byLogin  stemsBy[statement.Account] // grants by the account that they allow logins to
 	keys     map[broker.Stem]indexKeys
 
 	lookups atomic.Int32 // the number of uid lookups in progress
@@ -64,8 +64,8 @@ func newIndex() *index {
 // lookupPatience is how long the loop waits for the uid of a grant's account.
 const lookupPatience = 100 * time.Millisecond
 
-// add adds a grant that was opened, and replaces what was there for it. If the name service is slow, the grant is found
-// by its account's name at once, and by the uid when that is known.
+// add indexes a grant that was opened, replacing any earlier entry. If the name service is slow, the grant can be found
+// by account name at once, and by uid once the lookup has finished.
 func (x *index) add(g broker.Grant, lookup func(statement.Account) (uint32, error)) {
 	keys := indexKeys{caller: g.SudoCaller(), holder: g.Account, logins: g.Accounts}
 	x.mu.Lock()
@@ -139,7 +139,7 @@ func (x *index) forSudo(account statement.Account, uid uint32) []broker.Stem {
 	return found
 }
 
-// forHolder returns the grants of a user's own account, by its name.
+// forHolder returns the open grants of the user who owns the account.
 func (x *index) forHolder(account statement.Account) []broker.Stem {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -27,7 +27,7 @@ type Listener struct {
 }
 
 const (
-	// maxAtOnce is how many questions PAM's and the helper's sockets answer at a time.
+	// maxAtOnce is how many queries the PAM socket and the pim-principals socket each answer concurrently.
 	maxAtOnce = 64
 	// retryPause is the time between two tries while the machine is out of descriptors or memory.
 	retryPause = 100 * time.Millisecond
@@ -81,7 +81,7 @@ func (l *Listener) accept(ctx context.Context) *Conn {
 			if err == nil {
 				return conn
 			}
-			_ = socket.Close() // its descriptor is unusable
+			_ = socket.Close() // the socket's file descriptor is unusable
 			continue
 		}
 

@@ -17,8 +17,8 @@ import (
 	"pim-ssh/pam/module/wire"
 )
 
-// awaitLogin is checkLogin for a grant that may be opening just now. After the wait everything is checked again: the
-// grant may have been closed because a policy revision took the account away.
+// awaitLogin is like checkLogin, but waits if the grant is still being set up. After the wait it checks everything
+// again, because a policy revision may have removed the account from the grant.
 func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert *ssh.Certificate) (g ledger.Grant, err error) {
 	err = a.retryWhenOpen(ctx, func() error {
 		g, err = a.checkLogin(account, cert)
@@ -27,8 +27,8 @@ func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert 
 	return g, err
 }
 
-// checkLogin is the whole rule for a login by certificate. Brokers can sign any certificate, so one only names a grant
-// that this host has proved itself, and everything in it is checked against that grant.
+// checkLogin makes every check for a login by certificate. Brokers can sign any certificate, so the certificate only
+// identifies a grant that this host has verified itself. Everything in the certificate is checked against that grant.
 //
 // With an error, it returns the grant only if the certificate matched it. A forged certificate must not get a refusal
 // reported under an innocent user's name.

@@ -12,16 +12,16 @@ import (
 // loopState needs no lock, because only the loop uses it.
 type loopState struct {
 	// These two maps are computed at the start of each round. Any change to their inputs starts another round.
-	extensions map[broker.GrantID][]broker.Stem // by the grant that they extend
-	maySudo    map[statement.Account]bool       // who may run sudo
+	extensions map[broker.GrantID][]broker.Stem // extensions, keyed by the grant that they extend
+	maySudo    map[statement.Account]bool       // the accounts that may run sudo now
 
 	lostRights lostRights
 	isIdle     bool          // the timer, not an event, started this round, and nothing is about to end
 	watchdogAt time.Duration // boottime of the last call of Watchdog; 0 before the first
 }
 
-// Bounds on how long the loop sleeps: while a grant is open it notices within a second that somebody set the wall
-// clock.
+// Limits on how long the agent's loop sleeps. While a grant is open, the loop notices a change of the wall clock within
+// a second.
 const (
 	shortPause = time.Second
 	longPause  = 30 * time.Second
@@ -80,7 +80,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	a.checkNewRevision() // after accountsWithSudo, so that closing a grant briefly does not restore hidden sudo rules
 	pause := a.endSessionsWithoutRights(ctx)
 
-	var due []*window // to be opened or repaired
+	var due []*window // the grants that must be opened or repaired
 	unitsChanged := len(a.windows.all) > 0 && a.config.Units.MayHaveChanged()
 	s := a.Snapshot()
 	for i, w := range a.windows.match(a.ledger.Stems()) {
@@ -117,7 +117,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 			break
 		}
 		a.signalAlive(s.Boot)
-		// A revision may have many grants to open again, and the sessions that it ends must not wait for them.
+		// After a policy revision, many grants may have to be reopened. Ending sessions must not wait for all of that.
 		untilEnd := a.endIfOver(ctx, s, w)
 		untilOpen := a.openIfDue(ctx, w)
 		untilSessionCheck := a.endSessionsWithoutRights(ctx)

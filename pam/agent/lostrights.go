@@ -127,7 +127,7 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 	}
 }
 
-// ownLogin is the login to the holder's own account, whatever its name is.
+// ownLogin is the right to log in to the holder's own account, whatever that account is called.
 var ownLogin = right{}
 
 func rights(roles ...policy.Role) []right {

@@ -38,15 +38,15 @@ func (a *Agent) makeAccount(ctx context.Context, chain policy.Chain, g broker.Gr
 	return a.config.OwnAccounts.Make(ctx, order)
 }
 
-// checkNameIsUnused refuses an account name that another SSO user's grant has, until that grant has ended and nothing of it
-// is left on the machine. Its sudo rules and groups would go to the next account with that name.
+// checkNameIsUnused refuses an account name that another SSO user's grant still uses. That grant must first end and be
+// removed from this host. Otherwise its sudo rules and groups would apply to the next account with that name.
 func (a *Agent) checkNameIsUnused(g broker.Grant) error {
 	for _, stem := range a.ledger.Stems() {
 		held, _ := a.ledger.Lookup(stem)
 		other := cmp.Or(held.Claim, &held.Grant)
 		hasName := other.Account.Folded() == g.Account.Folded() && other.SignIn.ProvidersWord() && !other.SignIn.SameSubject(g.SignIn)
 		switch {
-		case held.Refused != nil: // the ledger no longer knows its account
+		case held.Refused != nil: // the ledger does not know which account a refused grant used
 			if a.mayBeSetUp(stem) {
 				return fmt.Errorf("grant %s must first be removed from this host: try again in a moment", held.ID)
 			}

@@ -78,7 +78,8 @@ func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, en
 	if err := a.checkOwner(g, g.Account); err != nil {
 		return err
 	}
-	if _, exists := a.config.Units.Cgroup(g.Stem); !exists { // else the observer was told when it first opened
+	// If the unit exists, the observer was already notified when the grant first opened.
+	if _, exists := a.config.Units.Cgroup(g.Stem); !exists {
 		a.observer.GrantOpening(g, a.Policy())
 	}
 	w.onMachine = true
@@ -89,9 +90,9 @@ func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, en
 	return a.saveWindowFile(w, g)
 }
 
-// startUnit ensures that a grant's sessions end at sessionsEnd, which is after the grant's own window if there is an
-// extension. It saves the extension's window file in case the agent restarts, moves each session whose other grant now
-// ends first to that grant's unit, and then starts the unit and its timers.
+// startUnit starts a grant's unit, and the timers that end its sessions at sessionsEnd. With an extension, that is
+// later than the grant's own end. It first saves the extension's window file, in case the agent restarts. It also moves
+// each session that has several grants into the unit of the grant that now ends first.
 func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessionsEnd clock.Deadline,
 	extension *broker.Grant) (system.Cgroup, error) {
 	if err := a.saveExtension(extension); err != nil {
@@ -119,7 +120,7 @@ func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessio
 
 var errUnitStopped = errors.New("its systemd unit or one of its timers was stopped")
 
-// checkUnit closes a window that has lost its unit or a timer, so that the loop sets it up again.
+// checkUnit closes a grant whose systemd unit or timer has stopped, so that the agent's loop sets the grant up again.
 func (a *Agent) checkUnit(s ledger.Snapshot, w *window) {
 	needsUnit := w.timersFor != 0 && s.Remaining(w.sessionsEnd) > expiry.Grace
 	if !needsUnit || a.config.Units.IsIntact(w.stem) {
@@ -190,7 +191,7 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 		}
 		return g, shortPause // only an event or a change of the clock can make the grant valid
 	case !w.onMachine && a.ledger.CheckSigners(w.stem) != nil:
-		return g, shortPause // a signer is blocked, but the grant would count as an extension once it was set up
+		return g, shortPause // do not set up a grant with a blocked signer, because it could then extend running sessions
 	default:
 		return g, max(w.nextOpenAt-s.Boot, w.untilClaimIsChecked(s.Boot, held))
 	}
@@ -241,7 +242,7 @@ func (a *Agent) isUpToDate(s ledger.Snapshot, w *window, g broker.Grant) bool {
 	return sessionsEnd.Wall == w.timersFor
 }
 
-// sameRules reports whether what was set up for one grant is right for the other.
+// sameRules reports whether two grants need the same setup on this host.
 func sameRules(a, b broker.Grant) bool {
 	sameRule := func(x, y policy.SudoRule) bool { return x.As == y.As && slices.Equal(x.Commands, y.Commands) }
 	return a.Until == b.Until && a.Account == b.Account && slices.EqualFunc(a.Sudo, b.Sudo, sameRule) &&

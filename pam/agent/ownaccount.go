@@ -105,7 +105,7 @@ func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Gra
 		account, err = resolve()
 	}
 
-	if own == nil || err != nil || listed { // open checks the owner for listed users
+	if own == nil || err != nil || listed { // for users who are listed in the policy, Agent.open checks the account's owner
 		return account, err
 	}
 	if err := a.checkOwner(g, account); err != nil {

@@ -60,7 +60,8 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 
 	for _, stem := range a.ledger.Stems() {
 		g, _ := a.ledger.Lookup(stem)
-		if g.Claim != nil && !g.IsClaimChecked { // the grant ended before a restart; its unchecked claim is used only for a report
+		// The grant ended before a restart; its account name is unchecked, but is used only for a report.
+		if g.Claim != nil && !g.IsClaimChecked {
 			g.Grant = *g.Claim
 		}
 		if g.Refused == nil && g.Tombstone != nil && g.From <= at && at <= min(g.Until, g.Tombstone.At) && fits(g.Grant) {
@@ -76,7 +77,8 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 		return "", false
 	}
 
-	// Prefer a grant that outlasted that second, because the others may have ended just before sudo ran.
+	// Prefer a grant that was still active after the second in which sudo ran. Other grants may have ended just before
+	// sudo ran.
 	lasted := slices.IndexFunc(found, func(g ledger.Grant) bool { return g.Tombstone == nil || g.Tombstone.At > at })
 	return found[max(0, lasted)].Stem, true
 }

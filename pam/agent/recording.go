@@ -16,7 +16,7 @@ import (
 // Recorder receives session recordings. It can prevent a session from starting, but never allow one. Its methods must
 // not block.
 type Recorder interface {
-	// CanRecord returns why a recording that began now would be lost.
+	// CanRecord returns an error if a recording that began now would be lost.
 	CanRecord() error
 	// Missed is called for a session that is already running when a policy revision turns recording on.
 	Missed(system.Session)
@@ -37,7 +37,8 @@ func (a *Agent) SessionOf(p *system.Peer) (system.Session, error) {
 // Sessions returns the sessions that may still have processes, sorted by number.
 func (a *Agent) Sessions() []system.Session { return a.sessions.list() }
 
-// EndSession has the loop end a session that cannot be recorded, and does not wait. Its terminals are told why.
+// EndSession asks the agent's loop to end a session that cannot be recorded, and does not wait. The reason is shown on
+// the session's terminals.
 func (a *Agent) EndSession(n uint64, why string) {
 	a.sessions.askEnd(n, "it cannot be recorded: "+text.Printable(why))
 	a.wake.Set()
@@ -68,8 +69,8 @@ func (a *Agent) recordingOfSudo(caller statement.Account, grants []ledger.Grant)
 
 var errCannotRecord = errors.New("the role requires session recording, and this host cannot record")
 
-// checkRecording refuses a session whose recording is required and would not be whole. Otherwise it sets Unrecorded if
-// pim-record cannot start: a login that sshd forced through it would fail.
+// checkRecording refuses a session if recording is required and would be incomplete. If recording is optional and
+// pim-record cannot start, it sets s.Unrecorded, because running the login through pim-record would fail.
 func (a *Agent) checkRecording(s *system.Session) error {
 	if s.Record == policy.RecordNone {
 		return nil

@@ -45,7 +45,7 @@ func (a *Agent) recover(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// findLeftovers lists every grant of which something is left on this machine, some more than once.
+// findLeftovers lists every grant that still has units or files on this host. The list may contain duplicates.
 func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 	stems, err := a.config.Units.Stems(ctx)
 	if err != nil {
@@ -79,8 +79,8 @@ func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 	return stems, nil
 }
 
-// keepOrEnd keeps what an earlier agent set up for a live grant (the loop's first round checks it and sets its timers
-// again) and ends the rest.
+// keepOrEnd keeps what an earlier agent set up for a grant that is still active, and otherwise removes it. The first
+// round of the agent's loop checks each kept grant and resets its timers.
 func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 	g, known := a.ledger.Lookup(w.stem)
 	end := clock.Deadline{}
@@ -99,8 +99,8 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 
 	a.log.Warn("cleaning up a grant that is no longer active", "grant", w.stem.Grant(), "why", why)
 	if err := a.endGrant(ctx, w); err != nil {
-		// A process that cannot die, as on a hung disk, must not keep the agent from serving other grants. Once its
-		// rules are gone nothing can start under this one, and the loop finishes the end.
+		// A process that cannot be killed, as on a hung disk, must not keep the agent from serving other grants. Once
+		// this grant's sudo rules are gone, no session can start under it, and the agent's loop finishes the cleanup.
 		if _, rules := os.Lstat(a.sudoersPath(w.stem)); known && errors.Is(rules, os.ErrNotExist) {
 			w.setJoined(len(w.membership.Groups) > 0)
 			a.log.Error("cannot end a grant; trying again", "grant", w.stem.Grant(), "error", err)

@@ -48,7 +48,7 @@ func refusalText(r verdict) string {
 func RefusalText(why error, hint string) string { return refusalText(deny(why, hint)) }
 
 // suggestCommand returns a command to try after a refusal. The command requests a role on this host that gives sudo to
-// login, or that allows logging in as account.
+// the account in the first argument, or allows logging in to the account in the second.
 func (a *Agent) suggestCommand(login, account statement.Account) string {
 	s := a.Snapshot()
 	if s.Removed != nil {
@@ -105,8 +105,8 @@ func (a *Agent) whyNotService(service string, account statement.Account) (hint s
 	}
 }
 
-// whyOtherSudoCaller returns a better reason for a refusal of sudo if the caller runs under a grant whose sudo rules
-// work from another account, and else nil.
+// whyOtherSudoCaller explains a sudo refusal when the caller has a grant, but its sudo rules work only from another
+// account. In any other case it returns nil.
 func (a *Agent) whyOtherSudoCaller(name statement.Account, p *system.Peer) (grant broker.Stem, hint string, why error) {
 	g, inside := a.grantOfProcess(p)
 	if !inside || len(g.Sudo) == 0 || g.SudoCaller() == name || !a.isGrantOnly(name) {

@@ -30,9 +30,9 @@ type registry struct {
 
 	mu          sync.Mutex // guards the fields below, and is never held over a system call that may wait
 	all         map[uint64]system.Session
-	lastNumber  uint64                        // the highest number ever given
-	connections int                           // how many sessions are Connected
-	starting    map[uint64]*system.OpenCgroup // cgroups of the sessions between start and finishStart
+	lastNumber  uint64                        // the highest session number assigned so far
+	connections int                           // the number of sessions that keep a connection to the agent open
+	starting    map[uint64]*system.OpenCgroup // cgroups of the started sessions for which finishStart has not run yet
 	prepared    map[broker.Stem][]emptyCgroup // empty cgroups for the next sessions, by unit
 	ends        map[uint64]string             // sessions queued for the loop to end, with the reasons
 }
@@ -105,7 +105,7 @@ func (r *registry) start(s system.Session, unit system.Cgroup) (system.Session, 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.starting[s.N] = next.cgroup
-	r.all[s.N] = s // not earlier: the agent removes empty cgroups of known sessions
+	r.all[s.N] = s // register the session only now, because the agent removes the empty cgroups of registered sessions
 	if s.Connected {
 		r.connections++
 	}
@@ -135,15 +135,15 @@ func (r *registry) makeCgroup(unit system.Cgroup) (emptyCgroup, error) {
 	return emptyCgroup{n, cgroup}, err
 }
 
-// finishStart writes a started session to disk for the next agent, unless it has ended already. start is when its
-// process started; 0 when the process has exited or need not be recognised.
+// finishStart saves a new session to disk for the next agent, unless the session has already ended. The start argument
+// is the start time of the session's process, or 0 if that process has exited or need not be recognised.
 func (r *registry) finishStart(s system.Session, start uint64) error {
 	r.mu.Lock()
 	cgroup := r.starting[s.N]
 	delete(r.starting, s.N)
 	r.mu.Unlock()
 	if cgroup == nil {
-		return nil // it was removed meanwhile
+		return nil // the session was removed meanwhile
 	}
 
 	over := cgroup.Empty()

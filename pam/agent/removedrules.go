@@ -33,7 +33,8 @@ func ticksAfterBoot() uint64 {
 // add notes that the rules of a grant have just been removed.
 func (s *removedRules) add(g broker.Grant) { s.addAt(g, ticksAfterBoot()) }
 
-// notYetRemoved is the tick of rules whose file could not be removed: sudo still reads them.
+// notYetRemoved is stored as the removal time of sudo rules whose file could not be removed, and which sudo therefore
+// still reads.
 const notYetRemoved = math.MaxUint64
 
 func (s *removedRules) addAt(g broker.Grant, tick uint64) {
@@ -78,7 +79,7 @@ func (s *removedRules) evictOldest() {
 	s.before = max(s.before, oldestAt)
 }
 
-// lastRemoval returns the last tick in which an account lost a rule that it does not have now.
+// lastRemoval returns the last time, in ticks since boot, at which an account lost a sudo rule that it still lacks.
 func (s *removedRules) lastRemoval(account statement.Account, has []right) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -28,14 +28,14 @@ func (r right) runsAs(account statement.Account) bool {
 	return r.command != "" && policy.RunsAs(policy.SudoRule{As: r.as, Commands: []policy.Command{r.command}}, account)
 }
 
-// isCoveredBy reports whether some rights include this one.
+// isCoveredBy reports whether any of the given rights includes r.
 func (r right) isCoveredBy(has []right) bool {
 	return slices.ContainsFunc(has, func(other right) bool {
 		return other == r || (r.command != "" && other.command == policy.All && other.runsAs(r.as))
 	})
 }
 
-// missing returns those of the rights in had that has does not cover.
+// missing returns the rights in the first list that the second list does not cover.
 func missing(had, has []right) []right {
 	return slices.DeleteFunc(had, func(r right) bool { return r.isCoveredBy(has) })
 }

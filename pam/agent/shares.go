@@ -21,7 +21,7 @@ var errCrowded = errors.New("too many sudo processes are waiting for pim-hostd")
 // It gives up when the PAM module would time out, or when ctx ends.
 func (c *Conn) moveToShare(ctx context.Context, uid uint32) error {
 	c.release()
-	var limit <-chan time.Time // made only when needed: a timer wakes another thread
+	var limit <-chan time.Time // the timer is created only when needed, because it wakes another thread
 	wait := func(slots chan<- struct{}) error {
 		select {
 		case slots <- struct{}{}:

@@ -16,7 +16,7 @@ const endCheckPause = 500 * time.Millisecond
 func (a *Agent) yieldingToEnds(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
-	go func() { // may read the loop's state, because the loop is blocked in this function
+	go func() { // this goroutine may read the loop's state, because the loop is blocked in yieldingToEnds
 		defer close(watched)
 		for {
 			select {

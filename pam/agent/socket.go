@@ -12,8 +12,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Sockets are what the agent listens on. It answers root on PAM's socket about accounts and sessions, and the
-// principals helper's account on the second about certificates. Neither answers the other's questions.
+// Sockets are the agent's listening sockets. On the PAM socket, root asks about accounts and sessions. On the
+// Principals socket, pim-principals asks about certificates. Each socket refuses the other's queries.
 type Sockets struct {
 	PAM        *net.UnixListener
 	Principals *net.UnixListener
@@ -48,7 +48,7 @@ func (a *Agent) serve(ctx context.Context, s Sockets) error {
 	return errors.Join(errs...)
 }
 
-// serveSocket answers connections until ctx ends. may decides which callers can send which questions.
+// serveSocket answers connections until ctx ends. The may callback decides which callers can send which queries.
 func (a *Agent) serveSocket(ctx context.Context, l *net.UnixListener, may func(wire.Question, *system.Peer) error) error {
 	name := l.Addr().String()
 	listener := NewListener(l, a.clock, a.log.With("socket", name))
@@ -76,7 +76,8 @@ func (a *Agent) handler(ctx context.Context, listener *Listener,
 		}
 		kept := conn.detach()
 		listener.sessions.Go(func() {
-			// No pause for a recorded run: sudo waits for the recording, which waits for sudo's message to be read.
+			// Do not pause for a recorded sudo run. sudo waits for the recording to start, and that needs the agent to
+			// read sudo's message.
 			if recorderOf(v.started) == "" {
 				select {
 				case <-ctx.Done():
@@ -126,19 +127,19 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 
 	if _, isClose := q.(*wire.Close); isClose {
 		a.sessionClosedBy(p)
-		if !conn.isAbandoned() { // only a sudo whose command has left processes waits for an answer
+		if !conn.isAbandoned() { // sudo waits for an answer only if its command left processes running
 			_ = wire.WriteAnswer(conn, wire.Answer{Text: a.noticeAfterSudo(ctx, p)})
 		}
 		return verdict{}, nil
 	}
-	if conn.isAbandoned() { // the module has decided without us, so nothing may be moved or reported
+	if conn.isAbandoned() { // the PAM module has stopped waiting, so do not move the process or report anything
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, errLate)
 	}
 
 	ctx = context.WithValue(ctx, waitsKey{}, func() waits { return a.waitsFor(q) })
 	answer, v := a.answer(ctx, q, p)
 	writeErr := wire.WriteAnswer(conn, answer)
-	closeErr := conn.CloseWrite() // the other side reads to the end
+	closeErr := conn.CloseWrite() // the client reads until EOF
 	err = markIfLate(errors.Join(writeErr, closeErr))
 	if v.afterAnswer != nil && !v.started.Connected {
 		v.afterAnswer()
@@ -160,8 +161,8 @@ func (a *Agent) mayAskPAM(q wire.Question, p *system.Peer) error {
 	}
 }
 
-// mayAskPrincipals refuses callers other than the helper's account (and root, for diagnosis) and questions other than
-// the helper's one.
+// mayAskPrincipals allows only queries about certificates on the principals socket. They must come from the
+// pim-principals account, or from root for diagnosis.
 func (a *Agent) mayAskPrincipals(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 && p.EffectiveUID != a.config.Helper {
 		return fmt.Errorf("uid %d may not use the principals socket", p.EffectiveUID)

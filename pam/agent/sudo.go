@@ -24,7 +24,7 @@ const maxRunAs = 600
 type caller struct {
 	account statement.Account
 	uid     uint32
-	exempt  bool // host.yaml allows it to use sudo without a grant
+	exempt  bool // host.yaml allows the account to use sudo without a grant
 }
 
 // sudoCaller identifies who runs sudo. The name from PAM is unverified, so it must match the kernel's real uid.
@@ -99,7 +99,7 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 	uid uint32) (live []ledger.Grant, refusal verdict) {
 	hangs := false // avoids waiting for a hung name service once for each other user's grant
 	for _, g := range grants {
-		if account := g.SudoCaller(); account != name { // name itself is already known to have this uid
+		if account := g.SudoCaller(); account != name { // the caller's own account name is already known to have this uid
 			if hangs {
 				continue
 			}
@@ -141,7 +141,8 @@ func (a *Agent) mayRunAs(grants []ledger.Grant, account statement.Account) bool 
 	})
 }
 
-// runAs lists accounts that the grants may run commands as: those that their rules name, and the one that was typed.
+// runAs lists accounts that the grants may run commands as. The candidates are the accounts in their sudo rules, and
+// the account on sudo's command line.
 func (a *Agent) runAs(grants []ledger.Grant, typed statement.Account) string {
 	accounts := []statement.Account{typed}
 	for _, g := range grants {
@@ -154,8 +155,8 @@ func (a *Agent) runAs(grants []ledger.Grant, typed statement.Account) string {
 	return text.Join(slices.DeleteFunc(slices.Compact(accounts), isRefused), " ")
 }
 
-// ownersOfRun returns the grants that allow a run. It returns all of live if none does, or if the run would otherwise
-// escape from the grant of its login session.
+// ownersOfRun returns the grants that allow a sudo run. It returns all the given grants if none allows the run, or if
+// the run would otherwise escape from the grant of its login session.
 func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer) []ledger.Grant {
 	owners := grantsThatAllow(live, run.MayMatch)
 	if len(owners) == len(live) || !a.mayRunAs(owners, run.As) {
@@ -243,11 +244,11 @@ func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p
 	return live, nil
 }
 
-// isAmong reports whether one of the grants is the one named, or extends it. A request can claim to extend any grant,
-// so each link is checked as it is for the timers.
+// isAmong reports whether one of the grants has the given stem, or extends the grant that has it. A request can claim
+// to extend any grant, so each extension is verified, as it is when timers are set.
 func (a *Agent) isAmong(stem broker.Stem, grants ...ledger.Grant) bool {
 	return slices.ContainsFunc(grants, func(g ledger.Grant) bool {
-		for g.Stem != stem { // each link ends earlier, so there is no cycle
+		for g.Stem != stem { // an extended grant ends before its extension, so this loop terminates
 			earlier, _ := a.ledger.Lookup(g.Extends.Stem()) // nothing extends an unknown grant
 			if !g.IsExtensionOf(earlier.Grant, a.ledger.Host()) {
 				return false

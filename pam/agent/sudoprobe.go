@@ -9,11 +9,11 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// firstProbeWait is how long a starting agent waits for sudo's tools, while logins wait for the agent. CheckSudo asks
-// again afterwards, with more time.
+// firstProbeWait is how long the agent waits for sudo's tools at startup, when logins are waiting too. CheckSudo probes
+// again later, with a longer timeout.
 const firstProbeWait = 5 * time.Second
 
-// maxRewrite is how long CheckSudo waits for the loop.
+// maxRewrite is how long CheckSudo waits for the agent's loop to rewrite sudo rules.
 const maxRewrite = 10 * time.Second
 
 // CheckSudo probes again which features this host's sudo supports. If they have changed, it waits for the loop to

@@ -135,7 +135,7 @@ func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) er
 			return fmt.Errorf("another user's grant of role %s currently gives %s more sudo rules, and sudo cannot "+
 				"tell that user from you: ask a steward to give the roles different accounts", opened.grant.Role, c.account)
 		}
-		a.wake.Set() // makes the loop remove those rules
+		a.wake.Set() // makes the agent's loop remove the unusable grant's sudo rules
 		return fmt.Errorf("grant %s can no longer be used, and its sudo rules are still being removed: try again in a moment",
 			opened.grant.ID)
 	}

@@ -28,8 +28,8 @@ func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 	return min(left, expiry.RecheckPause)
 }
 
-// terminateNow terminates the sessions of a grant that was ended early. Nothing starts under it any more. It returns
-// how long until the next step; 0 when the kill is due.
+// terminateNow terminates the sessions of a grant that was ended early, and prevents new ones. It returns the time
+// until the next step, or 0 when the remaining processes must be killed.
 func (a *Agent) terminateNow(w *window, why string) time.Duration {
 	_ = a.stopStarts(w) // rules that cannot be removed must not delay the kill; endGrant tries again and reports it
 	if w.termination.KillAt == 0 {
@@ -47,8 +47,8 @@ func (a *Agent) terminate(sessions map[string]system.Cgroup, t *expiry.Terminati
 	})
 }
 
-// sessionCgroups returns the cgroups of a grant's sessions by session name: in its own unit, and in those of grants
-// that end before it.
+// sessionCgroups returns the cgroups of a grant's sessions, by session name. It includes sessions that run in the unit
+// of another grant that ends sooner.
 func (a *Agent) sessionCgroups(stem broker.Stem) map[string]system.Cgroup {
 	found := map[string]system.Cgroup{}
 	if cgroup, exists := a.cgroupOf(stem); exists {

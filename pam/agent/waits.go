@@ -22,14 +22,15 @@ type waits struct {
 	broker  time.Duration // how long to wait for a broker before refusing
 }
 
-// waitsKey is the context key of a function that returns a question's waits. A context with a deadline would start a
-// timer for each question, and wake a second thread for it, while hardly any answer waits.
+// waitsKey is the context key for a function that returns a query's time limits. A context deadline is not used,
+// because it would start a timer and wake a second thread for every query, and hardly any query has to wait.
 type waitsKey struct{}
 
 // maxOpeningWait is the longest wait for a caller that retries, as pim-principals does, or that gives up after 0.8 s.
 const maxOpeningWait = 500 * time.Millisecond
 
-// waitsFor returns the waits of a question. On a host that enforces, PAM asks once and waits for moduleWait.
+// waitsFor returns the time limits for answering a query. On a host that enforces, PAM asks only once and waits up to
+// moduleWait.
 func (a *Agent) waitsFor(q wire.Question) waits {
 	if _, asksAgain := q.(*wire.Principals); asksAgain || !a.IsEnforcing() {
 		return waits{maxOpeningWait, maxOpeningWait}
@@ -77,7 +78,7 @@ func (r *rounds) finish() {
 // in the moment in which its grant is being opened.
 func (a *Agent) awaitRound(ctx context.Context) {
 	r := &a.rounds
-	r.mu.Lock() // so that no round ends between the look at count and the wait
+	r.mu.Lock() // keeps a round from ending between reading r.count and starting to wait
 	defer r.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() {
 		r.mu.Lock()

@@ -19,8 +19,8 @@ type warning struct {
 	left time.Duration  // the time left at the last warning, or when this end was first seen
 }
 
-// due returns the warning time that was reached since the last call, 0 for none. A window that is not longer than a
-// warning time never reaches it. If several were reached since the last call, only the last counts.
+// due returns the entry of warningTimes that was reached since the last call, or 0 if none was. If several were
+// reached, it returns the shortest. A grant gets only the warnings that are shorter than its duration.
 func (w *warning) due(end statement.Time, left time.Duration) (due time.Duration) {
 	if w.end != end {
 		*w = warning{end, left}

@@ -27,25 +27,25 @@ import (
 type window struct {
 	stem broker.Stem
 
-	// gate guards open and joined. Answers hold it for reading while they move a process into the grant's unit. Only
-	// the loop writes them, with the gate held for writing, so once it has cleared open, no process can enter the unit
-	// and miss the kill. The loop reads them without the gate.
+	// gate guards the fields open and joined. Query handlers hold the read lock while they move a process into the
+	// grant's unit. Only the agent's loop writes those fields, under the write lock. So once the loop has set open to
+	// nil, no process can enter the unit and escape the kill. The loop reads both fields without the lock.
 	gate   sync.RWMutex
 	open   *openWindow // nil unless unit, timers and sudo rules exist
 	joined bool        // the userdb files of the grant's groups may exist
 
-	dueAt atomic.Int64 // boottime since which it has waited to be opened, or 0. Only the loop writes it.
+	dueAt atomic.Int64 // boottime since which the grant has waited to be opened, or 0; only the agent's loop writes it
 
-	// Only the loop uses the rest.
+	// Only the agent's loop uses the remaining fields.
 	onMachine     bool              // the grant may have units in systemd or files in /run
 	end           clock.Deadline    // no session starts after this
-	sessionsEnd   clock.Deadline    // running sessions end then: at end, or later under an extension
+	sessionsEnd   clock.Deadline    // when running sessions end: with the grant, or later if it is extended
 	extension     broker.GrantID    // the extension that set sessionsEnd, if any
-	timersFor     statement.Time    // sessionsEnd, once this agent has read unit and timers back; else 0
+	timersFor     statement.Time    // the end time that this agent has verified in the systemd timers; 0 if not verified
 	membership    groups.Membership // the group memberships, which the timers remove
-	withheld      bool              // taken off the machine because of a finding, except for its window file
-	awaitsBase    bool              // its end must not be reported until endContinuedSessions has succeeded
-	endUnreported bool              // it ended under an earlier agent, which left something on the machine
+	withheld      bool              // a finding blocks the grant, so everything but its window file was removed
+	awaitsBase    bool              // the grant's end must not be reported until endContinuedSessions has succeeded
+	endUnreported bool              // the grant ended before the agent restarted, and was not fully cleaned up
 	rulesToRemove *broker.Grant     // set while the grant's sudoers file could not be removed
 	lastWarning   warning
 	termination   expiry.Termination
@@ -68,7 +68,8 @@ type openWindow struct {
 	membership       groups.Membership
 }
 
-// setOpen lets sessions start, or with nil stops that. It waits for the answers that are moving a process.
+// setOpen lets sessions start under the grant, or prevents that if open is nil. It waits for query handlers that are
+// moving a process into the unit.
 func (w *window) setOpen(open *openWindow) {
 	w.gate.Lock()
 	defer w.gate.Unlock()
@@ -95,7 +96,8 @@ func (ws *windows) find(stem broker.Stem) *window {
 	return ws.all[stem]
 }
 
-// state returns a grant's open and joined fields. open is nil unless the grant is set up at this moment.
+// state returns the fields "open" and "joined" of a grant's window. The first result is nil unless the grant is set up
+// now.
 func (ws *windows) state(stem broker.Stem) (open *openWindow, joined bool) {
 	w := ws.find(stem)
 	if w == nil {
@@ -106,7 +108,7 @@ func (ws *windows) state(stem broker.Stem) (open *openWindow, joined bool) {
 	return w.open, w.joined
 }
 
-// of returns a grant's window, and makes it if there is none. Only the loop calls it, and the methods below.
+// of returns a grant's window, creating it if needed. Only the agent's loop may call this method and those below.
 func (ws *windows) of(stem broker.Stem) *window {
 	if w := ws.all[stem]; w != nil {
 		return w
@@ -120,8 +122,8 @@ func (ws *windows) of(stem broker.Stem) *window {
 	return ws.all[stem]
 }
 
-// match makes sure that exactly the sorted stems have a window, and returns those in the same order. The ledger drops
-// no grant that is on the machine.
+// match returns a window for each of the sorted stems, in the same order, and drops all other windows. That is safe,
+// because the ledger never drops a grant that is still set up on this host.
 func (ws *windows) match(stems []broker.Stem) []*window {
 	matched := make([]*window, len(stems))
 	for i, stem := range stems {
@@ -161,9 +163,9 @@ func (a *Agent) sudoersPath(stem broker.Stem) string {
 	return filepath.Join(a.config.RunDir, sudoersDir, stem.SudoersFile())
 }
 
-// windowFile is /run/pim-ssh/open/<stem>.json: the window's end on the boottime clock, which nobody can set. It
-// outlives the timers: an agent that starts after them, under a clock that was set back, must know that the window was
-// over.
+// windowFile is the content of /run/pim-ssh/open/<stem>.json. It holds the grant's end on the boottime clock, which
+// nobody can set. The file stays after the timers have fired, so that a restarted agent knows that the grant is over
+// even if the wall clock was set back.
 type windowFile struct {
 	Grant    broker.GrantID    `json:"grant"`
 	Until    statement.Time    `json:"until"`

@@ -43,16 +43,17 @@ type Deadline struct {
 	Boot time.Duration
 }
 
-// Deadline returns the deadline of a window that ends at until. The boottime part is what remains by the wall clock
-// now.
+// Deadline converts a wall clock time to a deadline on both clocks. The boottime deadline is computed from the time
+// that is left by the wall clock now.
 func (c Clock) Deadline(until statement.Time) Deadline {
 	return Deadline{Wall: until, Boot: c.Boot() + until.Std().Sub(c.Wall())}
 }
 
-// Remaining is how long the window still lasts, by the clock that leaves less. It is ≤ 0 when the window is over.
+// Remaining returns the time left until a deadline, by whichever clock leaves less. The result is at most 0 once the
+// deadline has passed.
 func (m Moment) Remaining(d Deadline) time.Duration {
 	return min(d.Wall.Std().Sub(m.Wall), d.Boot-m.Boot)
 }
 
-// Remaining is Moment.Remaining at this moment.
+// Remaining returns the time from now until a deadline; see Moment.Remaining.
 func (c Clock) Remaining(d Deadline) time.Duration { return c.Moment().Remaining(d) }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Event wakes a loop that waits for it beside a timer. Several calls of Set before the loop waits wake it once.
+// Event wakes a waiting loop. If Set is called several times before the loop waits, the loop wakes only once.
 type Event chan struct{}
 
 // NewEvent makes an event that is not set.
@@ -19,7 +19,7 @@ func (e Event) Set() {
 	}
 }
 
-// Sleep waits for the pause, and reports whether ctx lasted that long.
+// Sleep waits for the given duration. It returns false if ctx ends first.
 func (c Clock) Sleep(ctx context.Context, pause time.Duration) bool {
 	return Await(ctx, c.After(pause))
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// LogPause is how long the same line is not logged again.
+// LogPause is the minimum time before the same message is logged again.
 const LogPause = 5 * time.Minute
 
 // maxKeys bounds the size of a Throttle, which forgets all keys when it is full.
@@ -15,7 +15,7 @@ const maxKeys = 1024
 type Throttle struct {
 	boot func() time.Duration
 
-	mu   sync.Mutex               // guards last
+	mu   sync.Mutex               // guards the map below
 	last map[string]time.Duration // boottime at which Recently last returned false for each key
 }
 

@@ -15,7 +15,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// CheckLogins finds what makes logins fail despite a grant. Its findings withhold nothing.
+// CheckLogins finds problems that make logins fail despite a grant. The agent blocks no access because of these
+// findings.
 func CheckLogins(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
@@ -27,7 +28,7 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 func checkAccounts(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	host := checker{p.host()}
-	servers := p.servers(ctx).Servers // Findings reports the servers that cannot be read
+	servers := p.servers(ctx).Servers // the Findings function reports any sshd that cannot be read
 	for _, account := range host.Logins {
 		name := string(account)
 		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))
@@ -54,7 +55,7 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 // dayOf counts days from 1970, like shadow(5).
 func dayOf(t time.Time) int { return int(t.Unix() / int64(statement.Day)) }
 
-// login is what the name service says of an account.
+// login holds an account's passwd and shadow entries from the name service.
 type login struct {
 	name           string
 	passwd, shadow string // the account's lines; "" if it has none
@@ -71,7 +72,7 @@ func readLogin(ctx context.Context, name string) login {
 // Fields of shadow(5).
 const changedField, maxAgeField, expiresField = 2, 4, 7
 
-// days returns a number of the shadow line, or -1.
+// days returns a numeric field of the account's shadow entry, or -1 if it is not set.
 func (l login) days(field int) int {
 	if n, err := strconv.Atoi(strings.Split(l.shadow+"::::::::", ":")[field]); err == nil {
 		return n

@@ -38,8 +38,9 @@ func checkOwnAddresses(_ context.Context, p HostState) []Finding {
 	return CheckAddresses(p, OwnAddresses())
 }
 
-// CheckAddresses finds listed addresses that were once among this machine's own, and no longer are. An address that it
-// never had may reach it through NAT. It remembers those that it has had in a file in p.AgentDir.
+// CheckAddresses finds addresses that are listed for this host, but that the machine has lost. It ignores addresses
+// that the machine never had, because those may work through NAT. The machine's past addresses are saved in a file in
+// p.AgentDir.
 func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 	if p.Unread != nil {
 		return nil
@@ -54,7 +55,7 @@ func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 	command := "pim-ssh host address " + string(p.Host.Name)
 	for _, address := range p.Chain.Current().AddressesOf(p.Host.Name, p.Addresses) {
 		host, _ := hostaddr.Split(address)
-		ip, _ := netip.ParseAddr(host) // a name gives the zero address
+		ip, _ := netip.ParseAddr(host) // a host name parses as the zero address
 		isOwn := slices.Contains(own, ip)
 		wasOwn := slices.Contains(strings.Fields(string(seen)), host)
 		successor := slices.IndexFunc(own, func(other netip.Addr) bool {
@@ -63,7 +64,7 @@ func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 		switch {
 		case isOwn && !wasOwn:
 			seen = append(seen, host+"\n"...)
-			_ = atomicfile.Write(path, seen, 0o600) // the next check tries again
+			_ = atomicfile.Write(path, seen, 0o600) // on error, the next check tries again
 		case wasOwn && !isOwn && successor >= 0: // if there is no replacement address, the network is down, as during a boot
 			stale = append(stale, address)
 			address = strings.Replace(address, host, own[successor].String(), 1)

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/pam/doctor/health"
 )
 
-// checkedByDoctor are the ids of the agent's findings that the doctor has checks of its own for.
+// checkedByDoctor lists the agent's findings that doctor also detects with its own checks.
 var checkedByDoctor = []finding.ID{finding.BrokersUnheard, finding.ClockSkew, finding.DiskFull, finding.GrantingStopped,
 	finding.MachineCopied, finding.PolicyExpired, finding.VersionSudo}
 
@@ -30,14 +30,14 @@ func withAgentFindings(p HostState, found []Finding) []Finding {
 		found = slices.DeleteFunc(found, isUnheard)
 	}
 
-	// a stale contact is the effect of another finding about the connection
+	// Omit the stale-contact finding if another finding about the connection explains it.
 	explained := slices.ContainsFunc(slices.Concat(found, own), explains)
 	for _, f := range own {
 		if slices.Contains(checkedByDoctor, f.ID) || (f.ID == finding.ContactStale && explained) {
 			continue
 		}
-		// The agent reports this finding to brokers itself. With any other kind, it would be passed back to the agent
-		// and outlast its cause.
+		// Use the Connection kind, because the agent reports this finding to the brokers itself. Findings of other
+		// kinds are passed back to the agent, and would outlast their cause.
 		f.Kind = finding.Connection
 		found = append(found, f)
 	}

@@ -63,13 +63,13 @@ func refusalOfHostKeys(ctx context.Context, s sshd.Server, have sshd.Settings) r
 
 // inFIPSMode reports whether the kernel was started with fips=1.
 func inFIPSMode() bool {
-	mode, _ := os.ReadFile("/proc/sys/crypto/fips_enabled") // most kernels lack it
+	mode, _ := os.ReadFile("/proc/sys/crypto/fips_enabled") // most kernels do not have this file
 	return strings.TrimSpace(string(mode)) == "1"
 }
 
-// checkCustodianAlgorithms checks that sshd takes the key of every custodian. Our Match block lists their algorithms,
-// but in FIPS mode an sshd may be unable to verify Ed25519 whatever it is told. Whether the system forbids it shows in
-// CASignatureAlgorithms, which the block does not set.
+// checkCustodianAlgorithms checks that sshd accepts the key of every custodian. Our Match block allows their
+// algorithms, but in FIPS mode sshd may still be unable to verify Ed25519. That restriction shows in
+// CASignatureAlgorithms, which our block does not set.
 func (p checker) checkCustodianAlgorithms(have sshd.Settings, fips bool) error {
 	var refused []string
 	for _, name := range slices.Sorted(maps.Keys(p.Breakglass.Custodians)) {

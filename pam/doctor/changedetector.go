@@ -28,7 +28,7 @@ type ChangeDetector struct {
 	listeners sshd.Listeners
 }
 
-// watched returns the paths where findings can appear. A directory stands for the names in it.
+// watched returns the paths whose changes can cause findings. For a directory, only its list of entries is watched.
 func watched(platform configfiles.Platform) []string {
 	return append([]string{
 		"/etc", "/etc/ssh", "/etc/ssh/*.pub", "/etc/ssh/sshd_config.d", "/etc/sudoers.d", configfiles.PAMDir,
@@ -36,13 +36,13 @@ func watched(platform configfiles.Platform) []string {
 		"/etc/systemd/system", "/run/systemd/system", "/run/systemd/system/*", platform.UnitDirs.Packaged,
 		platform.UnitDirs.Local, "/etc/pim-ssh/*", configfiles.EnforcingDir, configfiles.EnforcingDir + "/*", "/var/lib/pim-ssh",
 	}, slices.DeleteFunc(writableByRootOnly(platform), func(pattern string) bool {
-		// the agent itself writes there
+		// Skip the directories that the agent itself writes to.
 		return strings.HasPrefix(pattern, "/run/pim-ssh/") || strings.HasPrefix(pattern, agentDirPath)
 	})...)
 }
 
-// Fingerprint returns a text that changes if something changed. It looks at the files, some three hundred, only if the
-// kernel says that one may have changed.
+// Fingerprint returns a string that changes when a watched file or a listening sshd changes. It checks the roughly 300
+// files only if the kernel reports that one may have changed.
 func (s *ChangeDetector) Fingerprint() string {
 	if s.watch.Changed() {
 		const noLoginFile = "/run/nologin" // not among the watched files, because /run changes all the time
@@ -55,7 +55,7 @@ func (s *ChangeDetector) Fingerprint() string {
 	return fmt.Sprint(s.files, s.listeners.Describe())
 }
 
-// PackageState returns a text that changes with each file of our package that checkPackageFiles cares about.
+// PackageState returns a string that changes whenever a file that checkPackageFiles verifies has changed.
 func PackageState(platform configfiles.Platform) string {
 	return fingerprint(expand(packageFiles(platform)))
 }

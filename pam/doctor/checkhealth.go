@@ -28,7 +28,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	return r
 }
 
-// addHealthInputs is the part of HashInputs for CheckHealth, CheckLogins and checkRecording.
+// addHealthInputs adds the inputs of CheckHealth, CheckLogins and checkRecording to the hash.
 func addHealthInputs(ctx context.Context, sum hash.Hash, p HostState) {
 	// The day is an input because accounts and passwords expire.
 	fmt.Fprintln(sum, dayOf(p.Now()), p.Addresses, OwnAddresses(), enforce.SELinuxEnforces(), PackageState(p.Platform))
@@ -87,6 +87,6 @@ func checkAdvice(ctx context.Context, p HostState) []Finding {
 		return nil
 	}
 	sudo, _ := enforce.SudoTools(p.Platform.Sudo).Probe(ctx) // checkVersions reports the error
-	all, _ := allSudoers(ctx, sudo)                          // Findings reports the error
+	all, _ := allSudoers(ctx, sudo)                          // the Findings function reports the error
 	return slices.Concat(verifyDefaults(all, p.host().KeepSudoers()...), verifySecrets(), p.host().VerifyLinger())
 }

@@ -14,7 +14,7 @@ import (
 // unsynchronised is STA_UNSYNC: no program synchronises the kernel's clock.
 const unsynchronised = 0x40
 
-// containerFile exists if this machine is a container. The outer machine then keeps the clock.
+// containerFile exists if this machine is a container, in which case the container's host manages the clock.
 const containerFile = "/run/systemd/container"
 
 // checkClock asks the kernel whether its clock is synchronised. The agent knows how far it is from the brokers' clocks.

@@ -42,8 +42,9 @@ func atBoot(ctx context.Context, unit string) string {
 // unmaskCommands maps each masked state that atBoot returns to the command that undoes it.
 var unmaskCommands = map[string]string{"masked": "systemctl unmask ", "masked-runtime": "systemctl unmask --runtime "}
 
-// checkConnections checks the agent, its uplink and the brokers. It leaves out an uplink that is down if the agent has
-// said so, or is down itself: the agent's unit starts the uplink's socket.
+// checkConnections checks the agent, its uplink and the brokers. It omits the finding that the uplink is down if the
+// agent has already reported that. It also omits it if the agent is down, because the agent's unit starts the uplink's
+// socket.
 func checkConnections(ctx context.Context, p HostState) []Finding {
 	found := checkAgent(ctx, p)
 	explained := slices.ContainsFunc(found, func(f Finding) bool {

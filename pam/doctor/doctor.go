@@ -34,21 +34,21 @@ type HostState struct {
 	Broker     string   // address to dial instead of the policy's; may be empty
 	Settings   error    // why host.yaml cannot be read, in which case its last valid copy applies
 
-	// These make CheckHealth skip CheckLogins and the check of the package's files, when the agent already knows the
-	// results.
+	// The agent sets SkipLogins and SkipPackage when it already knows those results. CheckHealth then skips
+	// CheckLogins, or the check of the package's files.
 	SkipLogins, SkipPackage bool
 
 	// Servers lets several checks share one sshd.Find. It may be nil.
 	Servers func() sshd.Found
 
-	Uplink link.Uplink // brokers are reached through it
+	Uplink link.Uplink // the connection to pim-uplink, through which the brokers are reached
 
-	Addresses []string // the addresses in this host's token
+	Addresses []string // the addresses in this host's enrolment token
 	Pool      Pool
 
 	BreakglassFiles report.BreakglassFiles // the files of break-glass sessions, including drills
 
-	AgentDir  string // directories of the agent
+	AgentDir  string // the agent's state directory
 	RunDir    string
 	PAMSocket string
 	Tools     sudoers.Tools
@@ -76,8 +76,8 @@ func (p HostState) notEnrolled() Finding {
 		"on an operator's machine: pim-ssh host add NAME; then on this host: the pim-hostd join command that it prints")
 }
 
-// CheckEnforcement returns Findings, and checks that settings and enrolment can be read. On a host that only observes
-// nothing can bypass a grant, because it refuses nothing.
+// CheckEnforcement reports the ways to bypass grants, and checks that the host's settings and enrolment can be read. A
+// host in observe mode refuses nothing, so it has no bypasses to report.
 func CheckEnforcement(ctx context.Context, p HostState) Report {
 	r := p.report()
 	r.Findings = append(r.Findings, p.checkSettings()...)
@@ -94,7 +94,8 @@ func CheckEnforcement(ctx context.Context, p HostState) Report {
 	return r
 }
 
-// checkModuleRefuses tries one grant-only account, because the module is the same for all.
+// checkModuleRefuses checks that the PAM module refuses a login without a grant. It tests only one grant-only account,
+// because the module is the same for all.
 func (p HostState) checkModuleRefuses() []Finding {
 	grantOnly := p.host().GrantOnly
 	if len(grantOnly) == 0 {
@@ -135,7 +136,7 @@ func (p HostState) report() Report {
 	return r
 }
 
-// host returns this machine with what it should enforce.
+// host returns this machine as an enforce.Host, with the configuration that it should enforce.
 func (p HostState) host() enforce.Host {
 	h := enforce.Host{Plan: configfiles.ForChain(p.Platform, p.Chain, p.Host.Name, p.Host.Labels)}
 	h.Exempt = p.Exempt
@@ -179,7 +180,8 @@ func finished(found []Finding) []Finding {
 		case finding.FileMissing:
 			f.Fails = failsWithout[path.Base(f.Where)]
 		case finding.MachineCopied:
-			f.Kind = finding.Connection // the agent tells brokers itself, and must not get it back from doctor
+			// The agent reports a clone to the brokers itself, so doctor must not pass this finding back to the agent.
+			f.Kind = finding.Connection
 		}
 	}
 	return found

@@ -51,7 +51,7 @@ func HashInputs(ctx context.Context, p HostState) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// cheapFindings runs those checks of Findings that start no program and may read something outside /etc.
+// cheapFindings runs the enforcement checks that start no program and may read something outside /etc.
 func (p checker) cheapFindings(ctx context.Context) []Finding {
 	_, refused := p.WithoutRefusedExemptions()
 	return slices.Concat(refused, p.verifyPAM(), p.Verify(), verifyRuleFiles(configfiles.GrantRulesDir, openWindows),
@@ -75,8 +75,8 @@ func addEtc(sum hash.Hash) error {
 	})
 }
 
-// addTargetState adds the state of what a path leads to. It leaves out the times of devices, directories and empty files,
-// such as those in /proc, because these change without a change of configuration.
+// addTargetState hashes the state of a file, following symlinks. It omits the timestamps of devices, directories and
+// empty files, such as those in /proc, because they change even if the configuration does not.
 func addTargetState(sum hash.Hash, path string) {
 	switch info, err := os.Stat(path); {
 	case err != nil:
@@ -113,9 +113,10 @@ func addSSHDInputs(sum hash.Hash, servers []sshd.Server) (matchesByUser bool, er
 
 // addSudoers adds sudoers with all its includes. A line that our parser skips could mean anything to sudo, so it is an error.
 func addSudoers(sum hash.Hash) error {
-	hostname, _ := os.Hostname() // only for %h
+	hostname, _ := os.Hostname() // needed only to expand %h in sudoers includes
 	read, err := sudoersfile.Read("/", hostname, configfiles.SudoersFile)
-	fmt.Fprintf(sum, "%s %#v %q %q\n", hostname, read.File, read.Scopes, read.Special) // %v omits the names of options
+	// Use %#v, because %v omits the names of options.
+	fmt.Fprintf(sum, "%s %#v %q %q\n", hostname, read.File, read.Scopes, read.Special)
 	return errors.Join(append(read.Skipped, err)...)
 }
 
@@ -126,7 +127,8 @@ func addAccounts(ctx context.Context, sum hash.Hash, all []statement.Account) er
 		out, err := system.Run(ctx, nil, command[0], slices.Concat(command[1:], []string{"--"}, names)...)
 		// These tools fail if one account is missing, but still print the others. Root always exists.
 		if exit, ran := errors.AsType[*exec.ExitError](err); err != nil && (!ran || !exit.Exited() || len(out) == 0) {
-			return fmt.Errorf("cannot run %s: %w", strings.Join(command, " "), errors.Unwrap(err)) // err quotes password hashes
+			// Unwrap err, because its text contains password hashes.
+			return fmt.Errorf("cannot run %s: %w", strings.Join(command, " "), errors.Unwrap(err))
 		}
 		fmt.Fprintf(sum, "%q\n", out)
 		if command[1] == "passwd" {

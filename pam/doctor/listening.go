@@ -53,16 +53,18 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		fmt.Sprintf("this host is listed with the address %s (port 22 by default), but sshd listens on %v", known, at),
 		"configure sshd to listen on that address too, or ask a steward: pim-ssh host address "+string(p.Host.Name)+" HOST:PORT")
 	if p.host().Accepts(f) {
-		return nil // accepted because a gateway forwards the port; that gives no privileges, so operators need not see it
+		// Host.yaml accepts this because a gateway forwards the port; that gives no privileges, so operators need not
+		// see the finding.
+		return nil
 	}
 	return []Finding{f}
 }
 
-// reaches reports whether an address of a token leads to a socket that listens. A name, or an IP address that is not
-// this machine's own, may lead to any of its networks.
+// reaches reports whether one of the host's listed addresses leads to a listening socket. A host name, or an IP address
+// that is not this machine's own, may lead to any of the machine's networks.
 func reaches(address string, listening []netip.AddrPort, own []netip.Addr) bool {
 	host, port := hostaddr.Split(address)
-	ip, _ := netip.ParseAddr(host) // a name gives the zero address
+	ip, _ := netip.ParseAddr(host) // a host name parses as the zero address
 	return slices.ContainsFunc(listening, func(at netip.AddrPort) bool {
 		switch {
 		case strconv.Itoa(int(at.Port())) != cmp.Or(port, "22"):

@@ -55,7 +55,8 @@ func verifyGroupSources(conf, text string) []Finding {
 		case line.Database == "group":
 			hasGroup = true
 			want = line.WithSystemd()
-		case line.Database == "initgroups" && line.Index("systemd") < 0: // at login it replaces the line for group
+		// At login, the "initgroups" line is used instead of the "group" line.
+		case line.Database == "initgroups" && line.Index("systemd") < 0:
 			want = line.WithSystemd()
 		}
 		if want.String() != line.String() {
@@ -86,8 +87,9 @@ func (p HostState) roleWithGroups() statement.RoleName {
 	return ""
 }
 
-// readsMemberships reports whether a build of nss-systemd knows membership files. It looks for their suffix in the
-// library, because a trial would put a real account into a real group. The agent reads each membership back.
+// readsMemberships reports whether a build of nss-systemd supports .membership files. It searches the library for that
+// suffix, because a real test would have to add an account to a group. The agent also verifies each membership that it
+// adds.
 func readsMemberships(library string) bool {
 	code, err := os.ReadFile(library)
 	return err == nil && bytes.Contains(code, []byte(".membership"))
@@ -110,7 +112,7 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 		}
 		file := words[len(words)-1]
 		if strings.HasPrefix(file, "/usr/share/") { // images often leave out manuals
-			err = nil // rpm exits with an error if they are missing
+			err = nil // rpm exits with an error if the manuals are missing
 			continue
 		}
 		found = append(found, finding.New(finding.FileAltered, file, file+" differs from the file that the package installed",

@@ -63,7 +63,7 @@ func checkOwnLogins(ctx context.Context, p HostState) []Finding {
 	if found := host.WithServers(servers).VerifyOwnLogins(); len(found) > 0 || !host.OwnLogins {
 		return found
 	}
-	made, _ := accounts.Machine.Made() // Findings reports a passwd that cannot be read
+	made, _ := accounts.Machine.Made() // the Findings function reports an unreadable passwd file
 	return checker{host}.ownRefusals(ctx, servers, p.ownHolders(), made)
 }
 

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// agentDirPath has this host's private key.
+// agentDirPath is the agent's state directory, which holds this host's private key.
 const agentDirPath = "/var/lib/pim-ssh/host"
 
 // requiredFiles returns the files that pim-ssh needs to work.
@@ -55,7 +55,7 @@ func writableByRootOnly(platform configfiles.Platform) []string {
 	return slices.Concat(files, platform.Settings, requiredFiles(platform))
 }
 
-// verifyOwners checks that only root can write these files and every directory above them.
+// verifyOwners checks that only root can write the files in writableByRootOnly, and every directory above them.
 func verifyOwners(platform configfiles.Platform) []Finding {
 	var found []Finding
 	seen := map[string]bool{}
@@ -93,7 +93,7 @@ func verifyPath(path string, seen map[string]bool) []Finding {
 	seen[path] = true
 	info, err := os.Lstat(path)
 	if err != nil {
-		return nil // removed meanwhile
+		return nil // the file was removed meanwhile
 	}
 
 	var found []Finding

@@ -25,7 +25,7 @@ var judgingModules = []string{"pam_access.so", "pam_deny.so", "pam_ldap.so", "pa
 	"pam_nologin.so", "pam_shells.so", "pam_sss.so", "pam_succeed_if.so", "pam_time.so", "pam_unix.so",
 	"pam_usertype.so", "pam_winbind.so"}
 
-// pamRule is one line of a stack.
+// pamRule is one line of a PAM stack.
 type pamRule struct{ control, module, arguments string }
 
 var pamRulePattern = regexp.MustCompile(`^\S+ (\[[^]]*\]|\S+) (\S+) ?(.*)$`)
@@ -48,12 +48,12 @@ func trialStack(lines []string) []pamRule {
 	return stack
 }
 
-// pamRefusal names the rule of sshd's account phase that refuses an account from everywhere, and says what to do; "" if
-// there is none, or if doctor cannot tell.
+// pamRefusal finds the rule in sshd's PAM account phase that refuses an account from every remote host, and suggests a
+// fix. It returns "" if there is no such rule, or if doctor cannot tell.
 func (p HostState) pamRefusal(account string) (why, next string) {
 	lines, err := readPhase(p.Platform.PAM, "sshd", "account", 0)
 	if err != nil {
-		return "", "" // another finding names the file
+		return "", "" // another finding reports the unreadable PAM file
 	}
 
 	var texts []string

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// pamService is a PAM service that can open a grant-only account, with the phases that must call our module: account
-// refuses, session moves the process into its grant's unit.
+// pamService is a PAM service that can log in to a grant-only account, with the phases that must call our module. The
+// "account" phase refuses access, and the "session" phase moves the process into its grant's unit.
 type pamService struct {
 	service string
 	phases  []string
@@ -29,12 +29,12 @@ func pamServices(pam configfiles.PAM) []pamService {
 		{"polkit-1", []string{"account", "session"}},
 		{pam.CronService, []string{"account"}},
 		{"atd", []string{"account"}},
-		{"systemd-user", []string{"account"}}, // its processes would keep a group of a grant after the window
+		{"systemd-user", []string{"account"}}, // a user manager's processes would keep a grant's groups after the grant ends
 		{"doas", []string{"account"}},
 	}
 }
 
-// pamLine is one line of a stack with its file.
+// pamLine is one line of a PAM stack, with the name of the file that contains it.
 type pamLine struct{ file, text string }
 
 // verifyServices checks for each service that its own file and the included ones call our module.
@@ -53,7 +53,7 @@ func verifyServices(pam configfiles.PAM) []Finding {
 	return found
 }
 
-// verifyPhase checks that no line before ours can end the phase or jump over us.
+// verifyPhase checks that no earlier PAM line can end the phase or skip our module.
 func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []Finding {
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
@@ -65,7 +65,7 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 			continue
 		}
 		if slices.Equal(strings.Fields(line.text), strings.Fields(configfiles.CustodianLine(phase))) {
-			continue // it ends the phase only for custodians
+			continue // this line ends the phase only for custodians
 		}
 		if isAsStrict(service, phase, line) {
 			return nil
@@ -86,7 +86,8 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 		"put this line back into "+file+": "+pam.IncludeLine(service, phase))}
 }
 
-// rootShortcut ends the account phase of su for root, whom our module lets pass too.
+// rootShortcut is the PAM line that ends su's account phase early for root. It is harmless, because our module allows
+// root too.
 const rootShortcut = "account sufficient pam_succeed_if.so uid = 0 use_uid quiet"
 
 // isAsStrict reports whether a service has no PAM file and falls back to a pam_deny line, which is as safe as our
@@ -96,7 +97,7 @@ func isAsStrict(service, phase string, line pamLine) bool {
 		!slices.Contains([]string{"sshd", "sudo", "sudo-i"}, service)
 }
 
-// beginsWith reports whether a stack begins with these lines, of which there is at least one.
+// beginsWith reports whether a PAM stack begins with the lines in start. It returns false if start is empty.
 func beginsWith(lines []pamLine, start []string) bool {
 	return len(start) > 0 && len(lines) >= len(start) &&
 		slices.EqualFunc(lines[:len(start)], start, func(l pamLine, text string) bool { return l.text == text })
@@ -139,7 +140,7 @@ func readPhase(pam configfiles.PAM, service, phase string, depth int) ([]pamLine
 	return out, nil
 }
 
-// otherService is the file for services that have none.
+// otherService is the PAM file for services that have no file of their own.
 const otherService = "/etc/pam.d/other"
 
 // pamFile finds the file of a service as libpam does.

@@ -20,7 +20,7 @@ type Pool struct {
 	TokenCreated statement.Time // zero if the host has no pool token
 	ImageExpires statement.Time // expiry of the signed policy file that the host booted with; zero if unknown
 	RenewalError string         // why the last renewal failed; "" if it did not
-	OldAddress   string         // with RenewalError: the enrolled address, if this machine no longer has it
+	OldAddress   string         // the enrolled address, if renewal failed and this machine no longer has that address
 }
 
 // checkPool reports a failing token renewal, an image that is about to expire, and enrolment files that users other
@@ -37,8 +37,8 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 		found = append(found, pool.renewalFailed())
 	}
 
-	// Warn only until the expiry. The image may have been rebuilt by then, and a long-lived host would report it for
-	// ever.
+	// Warn only until the image's policy file expires. The image may have been rebuilt by then, and a long-lived host
+	// would otherwise warn for ever.
 	if now := statement.TimeOf(p.Now()); now < pool.ImageExpires && now.Add(expiryNotice) >= pool.ImageExpires {
 		found = append(found, finding.New(finding.PoolImageExpiresSoon, "pool",
 			fmt.Sprintf("the signed policy file that this host booted with expires at %s; after that, new machines "+

@@ -20,7 +20,9 @@ import (
 
 // recorded describes the sessions that must be recorded on this host.
 type recorded struct {
-	logins []statement.Account // the roles' accounts, then users' own; OwnAccounts stands for those with unknown names
+	// The roles' accounts, then users' personal accounts; finding.OwnAccounts stands for personal accounts with unknown
+	// names.
+	logins []statement.Account
 	sudo   bool
 }
 
@@ -93,8 +95,8 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 }
 
 func checkSSHDEnvironment(p HostState) []Finding {
-	stack, _ := readPhase(p.Platform.PAM, "sshd", "session", 0) // Findings reports what cannot be read
-	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)     // sshd calls pam_setcred
+	stack, _ := readPhase(p.Platform.PAM, "sshd", "session", 0) // the Findings function reports unreadable PAM files
+	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)     // the auth phase matters too, because sshd calls pam_setcred
 	return checkPAMEnv(append(stack, auth...))
 }
 
@@ -117,7 +119,7 @@ func checkTerminalLog(ctx context.Context, p HostState) []Finding {
 func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.Account) (found []Finding) {
 	all, err := sshd.ReadConfig(s.ConfigFile())
 	if err != nil {
-		return nil // Findings reports this error, and also an sshd that does not answer
+		return nil // the Findings function reports this error, and also an sshd that does not answer
 	}
 
 	if !all.MatchesByUser() {
@@ -196,7 +198,7 @@ func checkConfinedLogins(dir string, logins []statement.Account) (found []Findin
 	return found
 }
 
-// describeLogins names the logins of a finding with this Account.
+// describeLogins describes the logins that a finding affects, given its Account field.
 func describeLogins(account statement.Account) string {
 	switch account {
 	case "":
@@ -217,7 +219,8 @@ func overrulesRecorder(have sshd.Settings) string {
 	return ""
 }
 
-// startVariables make the shell that starts pim-record, or its loader, run code.
+// startVariables are environment variables that can make the shell or the dynamic loader run code before pim-record
+// starts.
 var startVariables = []string{"BASH_ENV", "BASH_FUNC_x%%", "ENV", "PS4", "SHELLOPTS", "ZDOTDIR", "XDG_CONFIG_HOME",
 	"XDG_DATA_HOME", "XDG_DATA_DIRS", "LD_PRELOAD", "LD_AUDIT", "LD_LIBRARY_PATH", "GCONV_PATH"}
 
@@ -247,8 +250,8 @@ var (
 	inHome     = regexp.MustCompile(`HOME|USER|~|/home/|/root\b`)
 )
 
-// leadsHome reports whether an assignment sets HOME, which the PAM module has hidden, or points one of startVariables
-// to files of an account.
+// leadsHome reports whether a pam_env line sets HOME, which our PAM module has hidden. It is also true if the line
+// points a variable in startVariables to a user's own files.
 func leadsHome(line string) bool {
 	m := assignment.FindStringSubmatch(line)
 	return m != nil && (m[1] == "HOME" || (slices.Contains(startVariables, m[1]) && inHome.MatchString(m[2])))

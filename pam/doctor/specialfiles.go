@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// fileKeywords are sshd's settings whose file the checks would read, with what stays unknown if they cannot.
+// fileKeywords lists the sshd settings that name a file that the checks read. Each entry says what cannot be checked
+// without that file.
 var fileKeywords = map[string]struct{ name, unknown string }{
 	"trustedusercakeys": {"TrustedUserCAKeys", "which certificate authorities sshd trusts; the pim-ssh CA must not be among them"},
 	"revokedkeys":       {"RevokedKeys", "which keys sshd refuses"},

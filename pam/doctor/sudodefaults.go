@@ -56,7 +56,8 @@ func verifyOptions(option sudoers.Item) []Finding {
 	return found
 }
 
-// lists reports whether a value of the option matches. An option that removes values from a list never does.
+// lists reports whether any value of a sudo option matches the pattern. It returns false for an option that removes
+// values from a list.
 func lists(option sudoers.Item, name string, pattern *regexp.Regexp) bool {
 	if option["operation"] == "list_remove" {
 		return false

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// openWindows has the window file of each open grant.
+// openWindows is the directory in which the agent keeps a file for each open grant.
 const openWindows = "/run/pim-ssh/open"
 
 // verifySudoRules checks all sudo rules. Only exemptions and grants' rules may follow our default deny rule. sudo-rs
@@ -42,8 +42,8 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
 }
 
-// refusedLine returns the finding for a line that visudo refuses. With sudo-rs the other lines are still checked, so
-// this finding does not cause earlier findings to be kept.
+// refusedLine returns the finding for a sudoers line that visudo rejects. With sudo-rs the other lines are still
+// checked, so the agent need not keep the findings of the previous check.
 func refusedLine(sudo sudoers.Tools, why error) Finding {
 	var about finding.Subject
 	if sudo.Basic {
@@ -106,9 +106,9 @@ func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	return sudoers.Parse(out)
 }
 
-// readBasicSudoers reads sudoers with our own parser. Under a basic sudo, grants' rules have no NOTAFTER to recognise
-// them by, so it skips their directory, which verifyRuleFiles checks. A line that the parser skips is an error, because
-// it could mean anything to sudo.
+// readBasicSudoers reads sudoers with our own parser, for a sudo with fewer features, such as sudo-rs. Grants' rules
+// then have no NOTAFTER to identify them, so their directory is left to verifyRuleFiles. A line that the parser skips
+// is an error, because it could mean anything to sudo.
 func readBasicSudoers(root string) (sudoers.File, error) {
 	read, err := sudoersfile.Read(root, "", configfiles.SudoersFile)
 	all := sudoers.File{Defaults: read.Defaults}
@@ -146,8 +146,8 @@ func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 	return found
 }
 
-// exempts reports whether a rule belongs to custodians or to an exemption of host.yaml. Verify compares the
-// commands.
+// exempts reports whether a sudo rule is for the custodians, or for an account that host.yaml exempts. The rule's
+// commands are checked by Host.Verify.
 func (p checker) exempts(r sudoers.Spec) bool {
 	if p.Breakglass != nil && r.UserNames() == string(policy.BreakglassAccount) {
 		return true
@@ -157,8 +157,8 @@ func (p checker) exempts(r sudoers.Spec) bool {
 	})
 }
 
-// ruleAbout returns the subject of a rule after our deny rule. Such a rule helps only holders of a grant,
-// because PAM refuses everybody else.
+// ruleAbout returns the finding.Subject for a sudo rule that follows our deny rule. Only users with a grant can use
+// such a rule, because PAM refuses everybody else.
 func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 	for _, user := range r.Users {
 		name, named := user["username"].(string)
@@ -174,7 +174,7 @@ func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 func verifyRuleFiles(rules, windows string) []Finding {
 	entries, err := os.ReadDir(rules)
 	if os.IsNotExist(err) {
-		return nil // before the agent has run
+		return nil // the directory does not exist until the agent has run
 	}
 	if err != nil {
 		return finding.CannotRead(rules, err)
@@ -183,7 +183,7 @@ func verifyRuleFiles(rules, windows string) []Finding {
 	var found []Finding
 	for _, e := range entries {
 		if strings.Contains(e.Name(), ".") || strings.HasSuffix(e.Name(), "~") {
-			continue // being written; sudo does not read it
+			continue // a temporary file, which sudo does not read
 		}
 		path := filepath.Join(rules, e.Name())
 		if stem, ours := strings.CutPrefix(e.Name(), "g-"); ours &&
@@ -196,8 +196,8 @@ func verifyRuleFiles(rules, windows string) []Finding {
 	return found
 }
 
-// hasWindowFile reports whether a grant's rules have their window file. When a grant ends, its rules go first and its
-// window file second. So if that is missing, the rules are wrong only if they still exist afterwards.
+// hasWindowFile reports whether a sudoers file belongs to an open grant, which has a window file. The agent removes the
+// sudoers file before the window file. So if both are missing, the grant has just ended, and the result is also true.
 func hasWindowFile(rules, window string) bool {
 	if _, err := os.Lstat(window); err == nil {
 		return true

@@ -10,14 +10,14 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// Outcome is what a trial of enforce has shown.
+// Outcome is the result of a dry run of pim-hostd enforce.
 type Outcome struct {
 	enforce.Outcome
 	Logins []Finding // problems that would make logins fail after enforce; set only by TryEnforce
 }
 
-// CheckTrial finds what enforce would refuse on an enrolled host that observes. It calls enforce.Host.Trial, so it must
-// run in a process of its own.
+// CheckTrial finds the reasons why pim-hostd enforce would fail on an enrolled host in observe mode. It calls
+// enforce.Host.Trial, so it must run in a process of its own.
 func CheckTrial(ctx context.Context, p HostState) (Outcome, error) {
 	if p.Unread != nil {
 		return Outcome{}, p.Unread
@@ -38,7 +38,7 @@ func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 	if err != nil {
 		return outcome, err
 	}
-	outcome.Logins = CheckLogins(ctx, p) // this process now sees a host that enforces
+	outcome.Logins = CheckLogins(ctx, p) // after the dry run, the host looks enforcing to this process
 	for _, rule := range IneffectiveRules(ctx, p.Platform.Sudo) {
 		outcome.Changes = append(outcome.Changes,
 			enforce.Change{Kind: enforce.SudoRule, Where: configfiles.SudoersFile, What: "no longer has any effect: " + oneLine(rule)})
@@ -70,7 +70,7 @@ func (p HostState) assumedPlan() configfiles.Plan {
 		ExemptKeys: p.ExemptKeys, Accept: p.Accept, Breakglass: &policy.Breakglass{Needed: 2, Longest: 3600}}
 }
 
-// Untried is the finding that CheckTrial failed.
+// Untried returns the finding for a dry run of enforce that could not be completed.
 func Untried(err error) Finding {
 	return finding.New(finding.EnforceUntried, "enforce",
 		"cannot test whether enforce would work here: "+oneLine(err.Error()),

@@ -15,10 +15,10 @@ type Verdict struct {
 	CanEnforce bool             `json:"can_enforce"`
 	Mode       string           `json:"mode"`
 	Version    string           `json:"version"`
-	Policy     uint64           `json:"policy"` // the revision that was tried; 0 for assumedPlan
+	Policy     uint64           `json:"policy"` // the policy revision that was tested; 0 if a sample policy was used
 	CheckedAt  statement.Time   `json:"checked_at"`
 	Findings   []Finding        `json:"findings"` // why this machine cannot enforce
-	Warnings   []Finding        `json:"warnings"` // what would not work although it enforces
+	Warnings   []Finding        `json:"warnings"` // what would still not work once this machine enforces
 	Changes    []enforce.Change `json:"changes"`
 }
 
@@ -34,7 +34,7 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 			v.Findings = append(v.Findings, f)
 		}
 	}
-	if p.Unread != nil && !errors.Is(p.Unread, storage.ErrNotEnrolled) { // enforce would fail to read it too
+	if p.Unread != nil && !errors.Is(p.Unread, storage.ErrNotEnrolled) { // pim-hostd enforce could not read the enrolment either
 		v.Findings = append(v.Findings, p.notEnrolled())
 	}
 	v.CanEnforce = len(v.Findings) == 0

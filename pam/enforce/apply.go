@@ -18,7 +18,7 @@ import (
 )
 
 // Apply makes the host enforce the plan. It is idempotent, and the agent calls it again when the policy changes. Each
-// file is validated by the tool that reads it, and check examines the whole host at the end.
+// file is validated by the tool that reads it, and the check function examines the whole host at the end.
 //
 // If the first enforcement fails or leaves a finding, Apply undoes everything, so that no host is left half enforced.
 // On a host that already enforces, Apply returns the remaining findings, and fails only if our own files are wrong.
@@ -29,7 +29,7 @@ func (h Host) Apply(ctx context.Context, check Check) ([]finding.Finding, error)
 	}
 
 	if Enforcing() {
-		h.Plan, _ = h.WithoutRefusedExemptions() // doctor reports the refused ones
+		h.Plan, _ = h.WithoutRefusedExemptions() // doctor reports the refused exemptions
 		err := h.write(ctx, false)
 		left := h.unaccepted(ctx, check)
 		if i := slices.IndexFunc(left, finding.Finding.IsRepairable); i >= 0 {
@@ -58,7 +58,7 @@ func (h Host) unaccepted(ctx context.Context, check Check) []finding.Finding {
 	return slices.DeleteFunc(check(ctx, h), h.Accepts)
 }
 
-// refusalsBeforeWriting returns the reasons against a first enforcement that are known before anything is changed.
+// refusalsBeforeWriting returns the reasons not to start enforcing that can be found without changing anything.
 func (h Host) refusalsBeforeWriting(ctx context.Context) []error {
 	var errs []error
 	_, exemptions := h.WithoutRefusedExemptions()
@@ -230,7 +230,7 @@ func Observe(ctx context.Context, platform configfiles.Platform) error {
 func (h Host) undo(ctx context.Context) error {
 	return errors.Join(
 		os.RemoveAll(configfiles.EnforcingDir),
-		endGroupMemberships(), // from now on the module no longer moves sessions whose groups a grant gives
+		endGroupMemberships(), // the PAM module no longer moves sessions with granted groups into their grant's unit
 		accounts.Machine.Expire(ctx, h.run),
 		h.removeModuleLines(ctx),
 		h.removeOurLines(),
@@ -248,8 +248,8 @@ func (h Host) undo(ctx context.Context) error {
 }
 
 // Release undoes everything, for a host that pim-ssh is removed from. It also checks that no PAM stack still names our
-// module, because a stack with a missing module refuses everybody. It is idempotent. Open windows run to their end,
-// because systemd ends them.
+// module, because a stack with a missing module refuses everybody. It is idempotent. Active grants continue until
+// systemd's timers end them.
 func Release(ctx context.Context, platform configfiles.Platform) error {
 	h := Host{Plan: configfiles.Plan{Platform: platform}}
 	if err := h.undo(ctx); err != nil {

@@ -96,7 +96,7 @@ func (s selection) newBase() (name string, base profile, is bool) {
 	return o.base, base, follows && base.digest() != o.digest && !base.changedAt.After(s.appliedAt)
 }
 
-// addWithAuthselect is addModuleLines for the RHEL family.
+// addWithAuthselect adds our module to the PAM stacks on RHEL-family hosts.
 func (h Host) addWithAuthselect(ctx context.Context, inside bool) error {
 	s := readSelection()
 	mayRun := h.mayRunAuthselect(ctx, s)
@@ -136,7 +136,7 @@ func (h Host) updateOurProfile(s selection, inside bool) error {
 	return h.writeOurProfile(ours, inside)
 }
 
-// generatedFiles returns the files that we change among those that authselect makes.
+// generatedFiles returns the files that authselect generates and that we modify.
 func (h Host) generatedFiles() []string {
 	files := []string{nsswitchFile}
 	for _, name := range h.Platform.PAM.Generated {
@@ -155,8 +155,8 @@ func (h Host) lackingOurChanges(inside bool) []string {
 	})
 }
 
-// removeWithAuthselect is removeModuleLines for the RHEL family. It also takes our lines out of other custom profiles,
-// which may be copies of ours: once the module is gone, they would refuse everybody.
+// removeWithAuthselect removes our module from the PAM stacks on RHEL-family hosts. It also cleans other custom
+// profiles, which may be copies of ours, because a line that names a missing module refuses everybody.
 func (h Host) removeWithAuthselect(ctx context.Context) error {
 	s := readSelection()
 	mayRun := h.mayRunAuthselect(ctx, s)

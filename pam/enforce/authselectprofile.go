@@ -131,8 +131,8 @@ var sssLast = regexp.MustCompile(`(?m)^(sudoers:[ \t]+)files sss([ \t]*(\{.*)?)$
 
 const sssFirst = "sss files # pim-ssh swapped: files sss"
 
-// withOurChanges applies our changes to a template, or to the file generated from it. inside is true if the host
-// enforces.
+// withOurChanges applies our changes to a template, or to the file generated from it. The "inside" argument is true if
+// the host enforces.
 func (h Host) withOurChanges(name, text string, inside bool) string {
 	switch {
 	case slices.Contains(h.Platform.PAM.Generated, name):

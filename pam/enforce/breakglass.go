@@ -20,7 +20,8 @@ func (h Host) writeBreakglass(ctx context.Context) error {
 	for _, dir := range []string{configfiles.BreakglassDir, configfiles.RecordingsDir} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o700))
 	}
-	err = errors.Join(err, WriteFile(configfiles.CustodianKeysFile, h.CustodianKeys(), 0o644)) // sshd reads it as the account
+	// World-readable, because sshd reads the file as the breakglass account.
+	err = errors.Join(err, WriteFile(configfiles.CustodianKeysFile, h.CustodianKeys(), 0o644))
 
 	if have, _ := os.ReadFile(configfiles.BreakglassUnitFile); string(have) == h.BreakglassUnit() {
 		return err

@@ -18,14 +18,14 @@ import (
 // Change is one thing that a first enforcement changes. Its JSON is that of `pim-hostd check -o json`.
 type Change struct {
 	Kind  ChangeKind `json:"kind"`
-	Where string     `json:"where"` // a file
+	Where string     `json:"where"` // the path of the affected file
 	What  string     `json:"what"`  // a human-readable description
 }
 
 // ChangeKind says what changes.
 type ChangeKind string
 
-// The closed set of kinds.
+// These are all the kinds of change.
 const (
 	FileCreated ChangeKind = "file_created"
 	FileEdited  ChangeKind = "file_edited"

@@ -24,7 +24,7 @@ func isCustodianLine(line string) bool {
 	return line == configfiles.CustodianLine("account") || line == configfiles.CustodianLine("session")
 }
 
-// setCustodianLines puts our lines first in their phases, or removes them.
+// setCustodianLines puts the break-glass PAM lines first in their phases, or removes them if wanted is false.
 func (h Host) setCustodianLines(wanted bool) error {
 	for _, s := range custodianStacks {
 		text, err := os.ReadFile(s.file)
@@ -61,7 +61,7 @@ func (h Host) firstOf(phase string, lines []string) int {
 	return slices.IndexFunc(lines, func(line string) bool { return h.begins(phase, line) })
 }
 
-// verifyCustodianStacks checks that our lines come first in their phases.
+// verifyCustodianStacks checks that the break-glass PAM lines come first in their phases.
 func (h Host) verifyCustodianStacks() []finding.Finding {
 	var found []finding.Finding
 	for _, s := range custodianStacks {

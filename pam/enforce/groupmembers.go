@@ -10,7 +10,7 @@ import (
 const (
 	// UserDBDir is where systemd's userdb reads the members of groups.
 	UserDBDir = "/run/userdb"
-	// membersDir says which accounts are in which groups by grant.
+	// membersDir records which accounts grants have added to which groups.
 	membersDir = "/run/pim-ssh/members"
 )
 

@@ -15,15 +15,15 @@ import (
 // Host is this machine, with the plan that it must enforce.
 type Host struct {
 	configfiles.Plan
-	Unattended   bool // the agent applies the plan, so sshd is reloaded only if our files for it change
+	Unattended   bool // the agent is applying the plan, so sshd is reloaded only if our sshd files change
 	StopServices bool // root asked to stop the user services of grant-only accounts
-	BeforeAgent  bool // a trial does not demand that the agent runs yet
+	BeforeAgent  bool // a dry run does not require the agent to be running yet
 
 	passwd         system.Passwd
 	uids           map[statement.Account]uint32
 	accountTaken   bool   // somebody else owns the breakglass account, so break-glass is off
-	keylessMethods string // see methodsWithoutKey
-	trial          bool   // files are written to an overlay, and systemd is told nothing
+	keylessMethods string // the location of an AuthenticationMethods setting that excludes public keys, or ""
+	trial          bool   // this is a dry run: files are written to an overlay, and systemd is not contacted
 }
 
 // A Check returns all findings about a host after a plan has been written to it. doctor.Findings is an example.
@@ -62,7 +62,7 @@ func (h Host) OtherAccounts() []statement.Account {
 // run runs a tool that may change the machine.
 func (h Host) run(ctx context.Context, tool string, args ...string) ([]byte, error) {
 	runner := system.Runner{Env: h.Platform.PAM.Env}
-	if h.trial { // systemctl then changes files only, and ignores commands for PID 1
+	if h.trial { // with SYSTEMD_OFFLINE, systemctl only changes files and sends nothing to PID 1
 		runner.Env = append(slices.Clone(runner.Env), "SYSTEMD_OFFLINE=1")
 	}
 	h.touchByTool(tool, args)

@@ -26,7 +26,8 @@ func (h Host) withSettings(own sshd.Config) Host {
 	return h
 }
 
-// hostSettings returns the settings of the servers' command lines and files, without ours.
+// hostSettings returns the sshd settings from the servers' command lines and configuration files, except those in our
+// drop-in.
 func hostSettings(servers []sshd.Server) sshd.Config {
 	var own sshd.Config
 	for _, s := range servers {

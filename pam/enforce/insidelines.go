@@ -21,10 +21,11 @@ func (h Host) ownStacks() []string {
 	})
 }
 
-// addInsideLines puts InsideLine before every pam_systemd line in ownStacks.
+// addInsideLines inserts our "pam_pim.so inside" line before every pam_systemd line in the PAM files that are not
+// generated.
 func (h Host) addInsideLines() error { return editStacks(h.ownStacks(), configfiles.WithInsideLines) }
 
-// removeOurLines removes exactly our lines, and our change to user_readenv.
+// removeOurLines removes the PAM lines that we added, and reverts our change to user_readenv.
 func (h Host) removeOurLines() error {
 	return editStacks(h.ownStacks(), func(text string) string {
 		return configfiles.WithoutLines(withUserReadenv(text), configfiles.InsideLine, configfiles.NoPasswordLine, configfiles.CustodianLine("account"),

@@ -24,7 +24,7 @@ func (h Host) exemptKeys() keyDir {
 	return keyDir{configfiles.ExemptKeysDir, h.ExemptKeyFiles(), "exempt_keys in host.yaml"}
 }
 
-// write makes the directory hold its files and no others.
+// write writes d.files to the directory, and removes all other files from it.
 func (d keyDir) write() error { return errors.Join(d.prune(), d.add()) }
 
 // add writes the files. They are world-readable, because sshd reads them as the account that logs in.
@@ -61,7 +61,7 @@ func (d keyDir) pruneAfter(reloadErr error) error {
 	return d.prune()
 }
 
-// others returns the paths in the directory that are not among its files.
+// others returns the paths in the directory that are not in d.files.
 func (d keyDir) others() ([]string, error) {
 	entries, err := os.ReadDir(d.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -76,7 +76,7 @@ func (d keyDir) others() ([]string, error) {
 	return others, err
 }
 
-// verify checks that the directory is as write leaves it.
+// verify checks that the directory contains exactly the files in d.files.
 func (d keyDir) verify() []finding.Finding {
 	wrong, err := d.others()
 	if err != nil {

@@ -32,7 +32,7 @@ func probePidfds() []finding.Finding {
 		"boot Linux 5.10 or later; in a container, allow pidfd_open and pidfd_send_signal")}
 }
 
-// unitProperties are the newest of the properties that a grant's unit is started with.
+// unitProperties are the most recently introduced systemd properties that a grant's unit needs.
 var unitProperties = []string{"DelegateControllers", "OOMPolicy", "RuntimeMaxUSec"}
 
 func probeUnits(ctx context.Context) []finding.Finding {

@@ -22,7 +22,7 @@ func (h Host) penalties() string {
 	switch {
 	case err != nil, hasOwn:
 		return ""
-	case bytes.Contains(program, []byte("invaliduser:")): // new in 10.3; an older sshd refuses to start with this option
+	case bytes.Contains(program, []byte("invaliduser:")): // new in OpenSSH 10.3; an older sshd refuses to start with this option
 		return strings.Replace(configfiles.Penalties, "authfail", "invaliduser:0s authfail", 1)
 	}
 	return configfiles.Penalties

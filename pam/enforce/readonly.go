@@ -17,7 +17,7 @@ func makeMountsReadOnly() error {
 		return nil
 	}
 
-	// Linux before 5.12 lacks that call, and a container's filter may refuse it with any error.
+	// Linux before 5.12 lacks mount_setattr, and a container's system call filter may refuse it with any error.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("cannot make mounts private: %w", err)
 	}

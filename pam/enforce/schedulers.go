@@ -72,8 +72,8 @@ func (h Host) withoutSchedulers() []statement.Account {
 	return append(slices.Clone(h.GrantOnly), policy.BreakglassAccount)
 }
 
-// onlyRootWithout reports whether only root may schedule jobs while a deny file and its allow file are missing. Such a
-// file is never created, because it would admit everybody else.
+// onlyRootWithout reports whether only root may schedule jobs when both a deny file and its allow file are missing. In
+// that case we never create the deny file, because that would allow every account that it does not list.
 func (h Host) onlyRootWithout(deny string) bool { return deny == atDeny || !h.Platform.CronForAll }
 
 func (h Host) denyIn(file string, u *undo) error {
@@ -121,7 +121,7 @@ func (h Host) denyIn(file string, u *undo) error {
 	return writeKeepingOwner(file, ours+string(text))
 }
 
-// unmaskAccepted gives their user managers back to accounts whose services host.yaml accepts.
+// unmaskAccepted unmasks the systemd user manager of each account whose user services host.yaml accepts.
 func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
 	for _, a := range h.GrantOnly {
 		account := string(a)
@@ -156,8 +156,8 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 			continue
 		}
 
-		// If the manager is already masked, by us or by an administrator, a session may have enabled lingering since
-		// then. Do not save that for restoring.
+		// Save the lingering setting only if the user manager is not masked yet. Otherwise a session may have enabled
+		// lingering since the masking, and that must not be restored.
 		if !slices.Contains(u.Masked, unit) && !units.IsMaskedPersistently(unit) {
 			if err := saveLinger(string(a), u); err != nil {
 				return err
@@ -300,7 +300,7 @@ func writeUndo(u undo) error {
 	return WriteFile(undoFile, string(text)+"\n", 0o600)
 }
 
-// verifySchedulers checks what lockSchedulers disabled.
+// verifySchedulers checks that cron, at and the systemd user managers are still disabled for grant-only accounts.
 func (h Host) verifySchedulers() []finding.Finding {
 	var found []finding.Finding
 	for _, a := range h.withoutSchedulers() {

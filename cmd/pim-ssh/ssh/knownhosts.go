@@ -39,7 +39,7 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// noKeyYet is the value of %K when ssh only asks in order to choose a type of key.
+// noKeyYet is the value of ssh's %K token when ssh runs KnownHostsCommand only to choose a host key algorithm.
 const noKeyYet = "NONE"
 
 func isOurs(env *cli.Env, host string) bool {

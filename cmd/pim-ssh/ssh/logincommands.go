@@ -46,7 +46,8 @@ func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 		return
 	}
 
-	// Info would double the backslash of CORP\alice in an argument, so backslashes go into the format.
+	// Term.Info escapes its arguments, which would double the backslash in CORP\alice. So put backslashes in the format
+	// string.
 	parts := []any{id}
 	for part := range strings.SplitSeq(commands[0], `\`) {
 		parts = append(parts, part)

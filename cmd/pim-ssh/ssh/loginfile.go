@@ -44,8 +44,8 @@ var (
 	plainPort = regexp.MustCompile(`^[0-9]+$`)
 )
 
-// check refuses a destination that cannot be written into a file's name or a Match line. It may come from a stranger,
-// in the URL of a git submodule.
+// check refuses a destination that is not safe to write into a file name or a Match line. The destination may be
+// untrusted, for example if it comes from the URL of a git submodule.
 func (d destination) check() error {
 	_, err := statement.ParseAccount(string(d.account))
 	if err != nil || !plainHost.MatchString(d.host) || !plainPort.MatchString(d.port) {
@@ -83,13 +83,14 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 	}
 
 	address, port := cli.HostAddress(host)
-	// Once HostName is set, the file of an earlier login to that address matches too, so update that file as well.
+	// Once HostName is set, ssh also applies the options file of any earlier login to that address. So update that file
+	// too.
 	dialled := destination{d.account, address, cmp.Or(port, d.port)}
 	if err := l.separatePorts(dialled); err != nil {
 		return err
 	}
 	if path := l.configOf(dialled); path != l.configOf(d) && exists(path) &&
-		host.Token.Pool == "" { // the address of a pool's host may be another host's
+		host.Token.Pool == "" { // a pool host may have the same address as another host
 		err = l.writeConfig(dialled, options)
 	}
 
@@ -128,8 +129,9 @@ func (l logins) portsMarkOf(d destination) string {
 	return l.configOf(destination{d.account, d.host, defaultPort}) + ".ports"
 }
 
-// separatePorts keeps a login on another port from using the file for the default port, since several hosts may share an
-// address. Until then that file has no portCriterion, which saves most logins a shell. The caller holds the lock.
+// separatePorts keeps a login on another port from using the options file of the default port, since several hosts may
+// share an address. It adds a port check to that file. The check is added only when needed, because it starts a shell.
+// The caller holds the lock.
 func (l logins) separatePorts(d destination) error {
 	if d.port == defaultPort || l.env.Windows {
 		return nil

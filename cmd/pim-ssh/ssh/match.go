@@ -39,7 +39,7 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 		Args:    cli.OneArg("ACCOUNT@HOST", "pim-ssh login --setup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, host := splitLogin(unquoteLogin(env, args[0]))
-			env.Stdout = nil // on Windows it is that of ssh, which carries the data of scp and git
+			env.Stdout = nil // on Windows, stdout is shared with ssh and carries the data of scp and git
 			return matchInProfile(cmd.Context(), env, destination{statement.Account(account), host, port}, request)
 		},
 	}
@@ -249,7 +249,8 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	return savedIdentity(c, host, account)
 }
 
-// FindPending returns a pending request that fits and whose grant the user could use on this computer, or nil.
+// FindPending returns one of the user's pending requests for which fits returns true, or nil. It skips requests whose
+// grant could not be used on this computer.
 func FindPending(ctx context.Context, c *cli.Connection, fits func(client.Request) bool) (*client.Request, error) {
 	views, err := cli.Read(ctx, c, (*api.Client).OwnRequests)
 	for _, view := range views {

@@ -72,7 +72,7 @@ func (a *attempt) recoverHost(ctx context.Context, address string) error {
 	}
 	hasAddress := func(host hoststore.Summary) bool { return slices.Contains(host.Names, hostaddr.Normalize(address)) }
 	if err == nil && !slices.ContainsFunc(a.SavedHosts(""), hasAddress) && !isLost(a.Env, address) {
-		return nil // an operator removed it
+		return nil // an operator removed the host
 	}
 	enrolled, err := a.fetchHosts(ctx, brokerTimeout, address)
 	if err != nil || len(enrolled) > 0 {

@@ -31,7 +31,7 @@ func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (i
 	return collectIdentity(ctx, a.Connection, a.host, account)
 }
 
-// defaultIdentities are the files in ~/.ssh that ssh tries while its configuration names none.
+// defaultIdentities are the key files in ~/.ssh that ssh tries if no IdentityFile is configured.
 var defaultIdentities = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk"}
 
 // offer returns the ssh options for an identity. For a personal account, the user's usual keys are offered after the
@@ -43,7 +43,7 @@ func (a *attempt) offer(id identity) []string {
 	}
 
 	options = slices.DeleteFunc(options, func(option string) bool { return option == identitiesOnly })
-	if id.inAgent { // CertificateFile comes before the keys of the ssh-agent
+	if id.inAgent { // ssh tries a CertificateFile before the keys in the ssh-agent
 		options = append(options, "CertificateFile "+quotePath(id.key+keys.CertificateSuffix))
 	}
 	for _, name := range defaultIdentities {

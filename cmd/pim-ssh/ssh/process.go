@@ -19,8 +19,8 @@ type sshProcess struct {
 	args []string // without the program name; nil if unknown
 }
 
-// findCaller returns the ssh that runs this program: the parent, or the parent of a shell that stayed in between. ssh
-// tells Match exec nothing of its options, so they are read from the system.
+// findCaller returns the ssh process that runs this program. That is the parent process, or the grandparent if there is
+// a shell in between. ssh does not pass its options to Match exec, so they are read from the operating system.
 func findCaller() sshProcess {
 	pid := os.Getppid()
 	for range 2 {
@@ -33,7 +33,7 @@ func findCaller() sshProcess {
 	return sshProcess{pid: os.Getppid()}
 }
 
-// sshSettings is what ssh -G prints: the values of each keyword, which is in lower case.
+// sshSettings is the output of ssh -G. It maps each lower-case keyword to its values.
 type sshSettings map[string][]string
 
 func (s sshSettings) first(keyword string) string {
@@ -47,8 +47,8 @@ func (s sshSettings) first(keyword string) string {
 // endless recursion.
 const askingSSH = "PIM_SSH_ASKING_SSH"
 
-// preparedSSH is the variable with the process ID of an ssh that got its options from pim-ssh access ssh. The ssh that
-// it starts for a ProxyJump has another ID, and still needs pim-ssh match.
+// preparedSSH is the environment variable that holds the PID of the ssh that pim-ssh access ssh has configured. A
+// second ssh, started for a ProxyJump, has another PID and still needs pim-ssh match.
 const preparedSSH = "PIM_SSH_PREPARED_SSH"
 
 func isAccessSSH(env *cli.Env, pid int) bool { return env.Getenv(preparedSSH) == strconv.Itoa(pid) }

@@ -50,7 +50,7 @@ func otherDeployments(env *cli.Env) (others []*cli.Env) {
 		if path == own || path != filepath.Clean(file) || !exists(path) {
 			continue
 		}
-		// Machines that share a home may each have a copy of one deployment.
+		// Skip copies of our own deployment, which machines that share a home directory may each have.
 		if theirs := deploymentOf(other); !theirs.IsZero() && theirs != deploymentOf(env) {
 			others = append(others, other)
 		}
@@ -128,7 +128,8 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 
 	var candidates, chosen []string
 	for _, e := range append(others, env) {
-		// After one answer, ssh asks again about the host's address, which another deployment may use too.
+		// After one profile has matched, ssh runs pim-ssh match again with the host's address. Another deployment may
+		// use that address too, and must not match.
 		if l, _ := loginsOf(e); caller.args != nil && l.wasPrepared(caller.pid, d.account) {
 			return cli.ErrNo
 		}
@@ -178,8 +179,8 @@ func mayHaveHost(env *cli.Env, d destination) bool {
 	return len(known) > 0 || inPool || c.CheckNotRemoved(d.address()) == nil
 }
 
-// claimConnection refuses a shared connection that another profile opened. A ControlPath that depends only on the
-// host's name, as Ansible's does, is the same in both, and the user's setting overrides ours.
+// claimConnection refuses a shared connection that another profile opened. Two profiles can have the same ControlPath
+// if it depends only on the host's name, as Ansible's does. The user's ControlPath overrides ours.
 func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error {
 	settings, _ := askSSH(ctx, caller.args...) // empty if ssh's arguments are unknown
 	socket := settings.first("controlpath")

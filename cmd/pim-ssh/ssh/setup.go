@@ -41,7 +41,7 @@ func SetupCommand(env *cli.Env) *cobra.Command {
 type setupJSON struct {
 	Config  string `json:"config"`
 	Include string `json:"include"`
-	Keys    string `json:"keys"` // the directory of ACCOUNT@HOST and ACCOUNT@HOST-cert.pub
+	Keys    string `json:"keys"` // the directory that holds the files ACCOUNT@HOST and ACCOUNT@HOST-cert.pub
 }
 
 // Setup makes ssh use the user's grants. If agent is true, certificates are also added to the ssh-agent. It fetches all
@@ -176,7 +176,7 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 // removedJSON is what `setup --remove --json` prints.
 type removedJSON struct {
 	Config  string `json:"config"`
-	Removed bool   `json:"removed"` // false: the Include is still in Config, without any effect
+	Removed bool   `json:"removed"` // if false, the Include line is still in the Config file, but has no effect
 }
 
 // RemoveSetup undoes Setup.
@@ -218,7 +218,7 @@ func exists(path string) bool {
 
 func configPath(env *cli.Env) string { return filepath.Join(env.Getenv("HOME"), ".ssh", "config") }
 
-// formerIncludedPath is the file that the setup of 0.2.0 wrote and included.
+// formerIncludedPath returns the path of the ssh_config fragment that release 0.2.0 wrote during setup.
 func formerIncludedPath(env *cli.Env) (string, error) {
 	dir, err := env.ConfigDir()
 	if err != nil {
@@ -239,7 +239,7 @@ func includeArgument(env *cli.Env, path string) string {
 // includeComment marks the lines that setup adds to ssh_config. Every release searches for it, so it must not change.
 const includeComment = "# pim-ssh setup: keep this last, so that it sees your own HostName and User."
 
-// includeLines matches what setup added.
+// includeLines matches the lines that setup added to the user's ssh_config.
 var includeLines = text.LazyRegexp(`(?m)^` + regexp.QuoteMeta(includeComment) +
 	`\r?\nHost \*\r?\n\s*Include (.*)\n?`)
 
@@ -248,7 +248,7 @@ var includedFile = text.LazyRegexp(`"[^"]*"|\S+`)
 // newBlock matches a text in which no setting comes before the next Host or Match.
 var newBlock = text.LazyRegexp(`(?i)^(\s|#.*(\n|$))*((host|match)[\s=]|$)`)
 
-// withLast returns an ssh_config without the lines of an earlier setup, and with new ones at its end.
+// withLast removes the lines that an earlier setup added to an ssh_config, and appends the given lines.
 func withLast(config, lines string) string {
 	if at := includeLines().FindStringIndex(config); at != nil {
 		before := config[:at[0]]

@@ -90,7 +90,7 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	}
 
 	if entry.port != "" && entry.port == hostEntryOf(ctx, probeHost, nil).port {
-		entry.port = "" // a Port for all hosts does not replace the enrolled one
+		entry.port = "" // a Port setting for all hosts does not override the host's enrolled port
 	}
 	args := sshArguments(entry, a.host, id.account, knownHosts, options)
 	UpdateHostList(env)

@@ -14,8 +14,8 @@ import (
 // cmdSpecial lists the metacharacters of cmd.exe.
 const cmdSpecial = "&|<>^%() "
 
-// windowsCommand returns a program's path as one word without quotes, for cmd.exe and for sh: the only quotes that both
-// know are double ones, and ssh_config cannot nest those.
+// windowsCommand returns a program's path in a form that needs no quoting in cmd.exe or sh. Only double quotes work in
+// both shells, and ssh_config cannot nest them.
 func windowsCommand(program string) (string, error) {
 	const special = cmdSpecial + ",;='`${"
 	if strings.ContainsFunc(program, func(c rune) bool { return strings.ContainsRune(special, c) || c > unicode.MaxASCII }) {

@@ -44,7 +44,7 @@ func Command(env *cli.Env) *cobra.Command {
 			}
 			return nil
 		},
-		DisableFlagsInUseLine: true, // Use already mentions the flags
+		DisableFlagsInUseLine: true, // the Use field already mentions the flags
 		ValidArgsFunction:     completeCommands,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return run(cmd.Context(), env, args, typed)

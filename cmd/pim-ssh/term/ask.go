@@ -158,7 +158,7 @@ func Columns(file *os.File, getenv func(string) string) int {
 	return cmp.Or(Width(file, getenv), unknownColumns)
 }
 
-// Width is Columns, but 0 also for a terminal that reports no width.
+// Width is like Columns, but also returns 0 for a terminal that reports no width.
 func Width(file *os.File, getenv func(string) string) int {
 	if columns, _ := strconv.Atoi(getenv("COLUMNS")); columns > 0 && IsTerminal(file) {
 		return columns

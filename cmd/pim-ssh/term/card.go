@@ -7,14 +7,14 @@ import (
 
 const (
 	cardColumns    = 72 // the width of the text next to a label, in piped output
-	minCardColumns = 24 // the minimum width of that text on a narrow terminal
-	cardMargin     = 16 // the label, its padding and the bar before quoted text
+	minCardColumns = 24 // the minimum width of the text next to a label, on a narrow terminal
+	cardMargin     = 16 // the width of the label, its padding and the bar before quoted text
 )
 
 // Weight is how important a field is for a user's decision. Piped output and --verbose show all fields.
 type Weight int
 
-// The weights. A prompt ends with the heaviest fields, so that they cannot scroll away.
+// The weights of card fields. A prompt shows the most important fields last, so that they cannot scroll away.
 const (
 	Detail     Weight = -2 // hidden on a terminal
 	Background Weight = -1 // hidden in prompts
@@ -30,14 +30,14 @@ type Field struct {
 	Quoted bool
 	Tone   Tone // the colour of the lines on a terminal
 	Weight Weight
-	Join   string // if set, a terminal puts this between the lines instead of a line break
+	Join   string // if set, a terminal joins the lines with this separator instead of line breaks
 
 	Verbatim bool // do not convert times to local time, because they are part of a command or name
 
-	// Web pages use these.
-	InSummary  bool // the request page already shows this in its summary
+	// The following options apply to web pages.
+	InSummary  bool // the request page already shows this field in its summary
 	Minor      bool // collapsed by default
-	Unverified bool // only the brokers report it
+	Unverified bool // the value comes from the brokers and is not verified
 }
 
 // NewField returns a field that has only a label and lines.
@@ -93,7 +93,7 @@ func (c Card) above(w Weight) Card {
 	return c
 }
 
-// text lays the card out for a terminal of the given width; 0 is a pipe.
+// text formats the card for a terminal of the given width. A width of 0 means that the output is a pipe.
 func (c Card) text(columns int, colour bool) string {
 	beside := cardColumns
 	if columns > 0 {

@@ -8,11 +8,11 @@ type Tone int
 // The tones. The zero value has no colour.
 const (
 	Normal  Tone = iota
-	Bold         // read this first
+	Bold         // text that the user should read first
 	Good         // active, ready, verified
 	Waiting      // pending, or needs attention
 	Danger       // denied, failed, or access as root
-	Faint        // over, or of little interest
+	Faint        // ended, or of little interest
 )
 
 func (t Tone) colours() text.Colors {

@@ -43,7 +43,7 @@ func Escape(text string) string {
 	return b.String()
 }
 
-// visible reports whether r shows as itself and moves nothing else.
+// visible reports whether r prints as a visible character, without affecting the position of other text.
 func visible(r rune) bool {
 	switch {
 	case r < utf8.RuneSelf:
@@ -53,7 +53,9 @@ func visible(r rune) bool {
 	case unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector):
 		return false
 	}
-	return unicode.IsPrint(r) // letters, marks, numbers, punctuation, symbols: no Cc, Cf, Co, Cs, Zl, Zp, odd Zs
+	// IsPrint rejects control, format, private-use and surrogate runes, line and paragraph separators, and unusual
+	// spaces.
+	return unicode.IsPrint(r)
 }
 
 func writeEscaped(b *strings.Builder, r rune) {
@@ -75,7 +77,7 @@ func writeEscaped(b *strings.Builder, r rune) {
 	}
 }
 
-// Brief is Escape cut to at most columns terminal columns, ending in … where something was left out.
+// Brief escapes text and truncates it to the given width. Truncated text ends in "…".
 func Brief(text string, columns int) string {
 	safe := Escape(text)
 	if width(safe) <= columns {

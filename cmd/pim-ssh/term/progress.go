@@ -34,7 +34,7 @@ func (t *Terminal) Progress(task string, total uint64) *Progress {
 		progressbar.OptionSetDescription(Escape(task)),
 		progressbar.OptionSetWidth(progressWidth),
 		progressbar.OptionThrottle(progressRedraw),
-		progressbar.OptionSetSpinnerChangeInterval(0), // no goroutine: it is redrawn only when it advances
+		progressbar.OptionSetSpinnerChangeInterval(0), // start no goroutine, so the bar is redrawn only when it advances
 		progressbar.OptionSetPredictTime(false),
 		progressbar.OptionShowCount(),
 		progressbar.OptionClearOnFinish(),
@@ -46,11 +46,11 @@ func (t *Terminal) Progress(task string, total uint64) *Progress {
 // Add counts more steps as done.
 func (p *Progress) Add(steps int) {
 	if p != nil {
-		_ = p.bar.Add(steps) // fails only beyond the total, which must not stop the task
+		_ = p.bar.Add(steps) // Add fails only if the count exceeds the total, which must not stop the task
 	}
 }
 
-// Done removes the line.
+// Done removes the progress line from the terminal.
 func (p *Progress) Done() {
 	if p != nil && p.terminal.progress.CompareAndSwap(p, nil) {
 		p.clear()

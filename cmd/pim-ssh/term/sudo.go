@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// sudoCommand matches text up to the path with which a sudo command begins.
+// sudoCommand matches "sudo" or "runs as", followed later by the start of a command's path.
 var sudoCommand = text.LazyRegexp(`\b(sudo|runs as)\b.*[ .]/`)
 
 // wrapSudo breaks a line into rows with wrap. If a path in a sudo command starts a row, it would look like a second

@@ -53,7 +53,7 @@ func (t *Terminal) Table(header []string, rows [][]string) {
 	t.PrintTable(plainTable(header, rows, false))
 }
 
-// WholeTable is Table without cutting, for auditors.
+// WholeTable is like Table, but never truncates a cell. It is meant for auditors.
 func (t *Terminal) WholeTable(header []string, rows [][]string) {
 	t.PrintTable(plainTable(header, rows, true))
 }
@@ -142,7 +142,7 @@ func (t *Terminal) fittedCell(cell Cell, columns int, whole bool) string {
 	return strings.Join(lines, "\n")
 }
 
-// columnWidths returns how wide each column may be; 0 for one that is left out.
+// columnWidths returns the maximum width of each column. A column that is left out has width 0.
 func (t *Terminal) columnWidths(tab Table, rows [][]Cell) []int {
 	widths := make([]int, len(tab.Header))
 	for _, row := range rows {

@@ -13,17 +13,17 @@ import (
 
 // Options say how a Terminal prints and asks.
 type Options struct {
-	Quiet   bool // no Info: only results, warnings and questions
+	Quiet   bool // suppress Info messages, and print only results, warnings and prompts
 	Verbose bool // show details on a terminal too
-	NoInput bool // never ask: every question is ErrNoInput
+	NoInput bool // never prompt; every prompt returns ErrNoInput
 	Colour  bool // messages and questions may have colour
 
 	Columns        int  // the width of stdout, or 0 for a pipe, which gets a fixed layout for scripts
-	MessageColumns int  // the same for stderr
+	MessageColumns int  // the width of stderr, or 0 for a pipe
 	ColourResults  bool // results may have colour
 	ShowProgress   bool // stderr is a terminal that can redraw a line
 
-	WrapResults, WrapMessages int // the Width of stdout and of stderr, at which prose wraps
+	WrapResults, WrapMessages int // the widths at which text wraps on stdout and on stderr
 }
 
 // Terminal prints a command's output and prompts for input. Its printing methods escape every argument. Only the format
@@ -36,7 +36,7 @@ type Terminal struct {
 
 	out, messages io.Writer
 	opt           Options
-	progress      atomic.Pointer[Progress] // the one on screen, if any
+	progress      atomic.Pointer[Progress] // the progress line that is on screen, if any
 }
 
 // New returns a terminal that writes results to out and everything else to messages.
@@ -59,7 +59,8 @@ func (t *Terminal) Result(format string, args ...any) {
 	t.print(t.out, line)
 }
 
-// Value is Result for an ID that scripts capture. A terminal gets it only with --quiet or --verbose.
+// Value prints an ID to stdout, for scripts to capture. On a terminal, the ID is printed only with --quiet or
+// --verbose.
 func (t *Terminal) Value(id any) {
 	if t.opt.Quiet || !t.ShortResults() {
 		t.Result("%s", id)
@@ -79,10 +80,10 @@ func (t *Terminal) Info(format string, args ...any) {
 // Short reports whether messages leave out details: on a terminal, without --verbose.
 func (t *Terminal) Short() bool { return t.opt.MessageColumns > 0 && !t.opt.Verbose }
 
-// ShortResults is Short for stdout.
+// ShortResults reports whether results leave out details, as they do if stdout is a terminal and --verbose is not set.
 func (t *Terminal) ShortResults() bool { return t.opt.Columns > 0 && !t.opt.Verbose }
 
-// Detail is Info for a message that a terminal shows only with --verbose.
+// Detail is like Info, but a terminal shows the message only with --verbose.
 func (t *Terminal) Detail(format string, args ...any) {
 	if !t.Short() {
 		t.Info(format, args...)
@@ -139,7 +140,7 @@ func (t *Terminal) JSON(v any) error {
 	return err
 }
 
-// JSONLines writes each item as JSON does.
+// JSONLines writes each item to stdout as one line of JSON.
 func JSONLines[T any](t *Terminal, items []T) error {
 	for _, item := range items {
 		if err := t.JSON(item); err != nil {
@@ -152,7 +153,8 @@ func JSONLines[T any](t *Terminal, items []T) error {
 // maxWarned is how many lines WarnSome prints before it counts the rest.
 const maxWarned = 10
 
-// WarnSome prints up to maxWarned lines, indented. If there are more, it suggests the command given in all.
+// WarnSome prints up to maxWarned lines, indented. If there are more, it suggests a command that lists them, which the
+// caller passes as the last argument.
 func (t *Terminal) WarnSome(lines []string, all string) {
 	for _, line := range lines[:min(len(lines), maxWarned)] {
 		t.Warn("  %s", line)

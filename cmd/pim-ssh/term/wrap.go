@@ -28,8 +28,9 @@ var copyable = text.LazyRegexp(`(^ *|: |\brun |\bthen )([A-Z_]+=\S+ )*` +
 // announcesCommand matches a format that contains a command or a hint, or that ends like "next: %s".
 var announcesCommand = text.LazyRegexp(`pim-|try: |\b(next|run|with|it|keys|policy|block|more|time|that): %s$`)
 
-// Wrap breaks escaped text between words, so that it fits a width; 0 leaves it as it is. Continuation lines have their
-// first line's indentation, and then indent. Commands and long words are never broken, so that they can be copied.
+// Wrap breaks escaped text between words to fit a width. A width of 0 turns wrapping off. Continuation lines get the
+// first line's indentation plus the indent argument. Commands and long words are never broken, so that they can be
+// copied.
 func Wrap(safe string, columns int, indent string) string {
 	if columns == 0 {
 		return safe
@@ -60,8 +61,9 @@ func Wrap(safe string, columns int, indent string) string {
 	return strings.ReplaceAll(strings.Join(rows, "\n"), glue, " ")
 }
 
-// wrapMessage wraps a line that was made from a format. Another user's text can look like a long command, which the
-// terminal would continue in the first column. So a command may overflow only if the format announces one.
+// wrapMessage wraps a formatted message. A command may exceed the width only if the format string matches
+// announcesCommand. Otherwise another user's text could pose as a long command, and the terminal would continue it
+// without indentation.
 func wrapMessage(format, line string, columns int) string {
 	if columns > 0 && announcesCommand().MatchString(format) && !strings.Contains(format, "%q") {
 		line = glueCommands(line, math.MaxInt)
@@ -69,7 +71,7 @@ func wrapMessage(format, line string, columns int) string {
 	return Wrap(line, columns, continuation)
 }
 
-// glueCommands replaces the spaces with glue in each command that starts the line or fits the width.
+// glueCommands makes the spaces non-breaking in each command that starts the line or fits the width.
 func glueCommands(line string, columns int) string {
 	for _, match := range copyable().FindAllStringSubmatchIndex(line, -1) {
 		start := max(match[0], match[3])

@@ -34,7 +34,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 		return "", err
 	}
 
-	fresh := c.Policy().Roles[role].Factors.Fresh // how long after one code no new code is needed
+	fresh := c.Policy().Roles[role].Factors.Fresh // how long a user needs no new TOTP code after entering one
 	prompt := string(role) + " requires a TOTP code from your authenticator app, or a recovery code"
 	if fresh > 0 {
 		prompt += " (or press Enter if you entered one in the last " + cli.Duration(fresh) + ")"
@@ -42,7 +42,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 
 	answer, err := c.Term.Ask(ctx, prompt)
 	if errors.Is(err, term.ErrNoInput) && fresh > 0 {
-		return "", nil // brokers know whether the last code is still enough
+		return "", nil // the brokers decide whether the user's last TOTP code is recent enough
 	}
 	if errors.Is(err, term.ErrNoInput) {
 		return "", cli.Usage("the same command with --totp CODE", "%s requires a TOTP code from your authenticator "+

@@ -122,7 +122,7 @@ func printRecoveryCodes(c *cli.Connection, seed totp.Seed) error {
 	return c.Results.Err()
 }
 
-// showSeed shows a seed on the terminal and nowhere else.
+// showSeed shows a new TOTP secret on the terminal and nowhere else.
 func showSeed(c *cli.Connection, seed totp.Seed) error {
 	uri, err := seed.URI("pim-ssh", c.Person())
 	if err != nil {

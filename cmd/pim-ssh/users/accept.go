@@ -24,7 +24,7 @@ type AcceptOptions struct {
 	Key         string // a key name that keys.Finder understands
 	SecurityKey bool
 	Yes         bool
-	Timeout     statement.Seconds // 0: defaultWait
+	Timeout     statement.Seconds // 0 means defaultWait
 }
 
 const defaultWait statement.Seconds = 60 * 60
@@ -112,8 +112,8 @@ func (a *answer) join(ctx context.Context) error {
 	return err
 }
 
-// read returns the steward's letter, and whether the key own was already sent as the reply. It fails if the join code
-// was cancelled, or used with another key.
+// read returns the steward's message from the mailbox, and whether the given key was already sent as the reply. It
+// fails if the join code was cancelled, or used with another key.
 func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent bool, err error) {
 	mail, err := a.mailbox.ReadMailbox(ctx, a.line)
 	if err != nil {
@@ -204,8 +204,8 @@ func (a *answer) pinnedRevision() uint64 {
 	return a.c.Chain().RevisionOf(a.line.Pin)
 }
 
-// send puts the key into the mailbox, unless it is there. A mailbox that is gone is no error: the steward may have
-// fetched the key before.
+// send puts the user's key into the mailbox, unless it is already there. A missing mailbox is not an error, because the
+// steward may already have fetched the key.
 func (a *answer) send(ctx context.Context) error {
 	if a.line.Expires <= a.env.Clock() {
 		return nil
@@ -232,7 +232,7 @@ type acceptedJSON struct {
 func (a *answer) setUp(ctx context.Context) error {
 	env := a.env
 	settings, _ := env.ReadSettings() // a new user has no settings yet
-	// A user who only adds a security key keeps the plain one for everything else.
+	// A user who only adds a security key keeps their current key as the default.
 	_, lost := env.Keys("").Find(ctx, settings.Key, a.c.Policy().People[a.User].Keys)
 	if settings.Person != a.User || lost != nil {
 		settings = cli.Settings{Person: a.User, Key: a.KeyName}
@@ -265,7 +265,7 @@ func Welcome(ctx context.Context, env *cli.Env, key statement.Key) error {
 	return nil
 }
 
-// forgetOtherSignIn ends an SSO session that would hide the listed key.
+// forgetOtherSignIn ends an SSO session that would be used instead of the user's key in the policy.
 func (a *answer) forgetOtherSignIn() error {
 	if s := a.c.SignedIn(); s != nil && (s.Person != a.User || !s.Listed) {
 		return a.c.ForgetSignIn()

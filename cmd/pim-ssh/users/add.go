@@ -241,7 +241,7 @@ func checkChange(ctx context.Context, c *cli.Connection, flags policycmd.EditFla
 	return policycmd.CheckEditable(ctx, c, flags, ch.apply)
 }
 
-// offerApproval asks whether firstRole should need an approval, now that somebody can give one.
+// offerApproval asks whether the initial root role should require approval, now that there is a second user to approve.
 func offerApproval(ctx context.Context, c *cli.Connection, user statement.Person, yes bool) (bool, error) {
 	card := term.Card{Title: fmt.Sprintf("With %s, there are two users, so %s can require approval", user, firstRole),
 		Fields: []term.Field{

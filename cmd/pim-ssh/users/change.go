@@ -20,14 +20,14 @@ type purpose string
 const (
 	newRights      purpose = "" // the user is new, or gets rights that need a security key
 	secondComputer purpose = "second-computer"
-	lostComputer   purpose = "lost-computer" // the key replaces all others
+	lostComputer   purpose = "lost-computer" // the new key replaces all of the user's other keys
 )
 
 // change is what user add does to the policy.
 type change struct {
 	user      statement.Person
 	account   statement.Account
-	keys      []policyfile.PublicKey // to add
+	keys      []policyfile.PublicKey // the keys to add
 	passkey   policyfile.PublicKey
 	like      statement.Person // an admin whose duties, groups and roles the user gets too
 	roles     []statement.RoleName
@@ -35,7 +35,7 @@ type change struct {
 	subjects  []string // ISSUER=SUBJECT
 	steward   bool
 	purpose   purpose
-	approvers []statement.Person // if there are any, firstRole needs the approval of one of them
+	approvers []statement.Person // if not empty, firstRole will require approval from one of these users
 }
 
 // apply makes the change in the policy, skipping any part that is already there.
@@ -86,7 +86,7 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 
 	if ch.steward {
 		e.Append(name, "stewards", "people")
-		if len(doc.Operators) > 0 { // otherwise operator is a role, and nobody is meant to be one permanently
+		if len(doc.Operators) > 0 { // an empty list means that users become operators through a role, never permanently
 			e.Append(name, "operators")
 		}
 	}

@@ -49,7 +49,7 @@ func remindToBlock(c *cli.Connection, user statement.Person) {
 	}
 }
 
-// checkFactor refuses keys with which the user could not use their new rights.
+// checkFactor fails if the user's new rights require a security key and the user would have none.
 func (ch change) checkFactor(doc *policy.Document, factor policy.FactorKind) error {
 	keepsOne := ch.purpose != lostComputer && doc.HasSecurityKey(ch.user)
 	getsOne := slices.ContainsFunc(ch.keys, func(key policyfile.PublicKey) bool { return key.Key.SecurityKey() })
@@ -60,7 +60,8 @@ func (ch change) checkFactor(doc *policy.Document, factor policy.FactorKind) err
 		"none of these keys is one", ch.user)
 }
 
-// loginCommand returns the command for a user whose keys are in the current revision, or a later one. It holds no secret.
+// loginCommand returns the pim-ssh login command for a user whose keys are in the current policy revision or a later
+// one. The command contains no secret.
 func loginCommand(ctx context.Context, c *cli.Connection) (string, error) {
 	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
 	return "pim-ssh login " + cli.ShellWord(c.Chain().Ref().Hash.String()+"@"+address), err

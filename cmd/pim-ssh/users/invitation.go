@@ -37,7 +37,8 @@ type invitation struct {
 	line invite.Line
 }
 
-// loadInvitation returns the user's saved invitation if it can continue, and otherwise one that is not open.
+// loadInvitation returns the user's saved invitation if it can be resumed. Otherwise it returns an invitation without a
+// join code.
 func loadInvitation(ctx context.Context, c *cli.Connection, user statement.Person) (*invitation, error) {
 	file, err := savedFileAt(c.Env, "invitations", string(user)+".json")
 	if err != nil {

@@ -32,7 +32,8 @@ func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.S
 		return cli.Invalid("add --profile NAME, or use another account", "this account is logged in as %s", saved.Person)
 	}
 
-	// Any key that the policy has listed may be on the lost computer, except the one that an earlier run chose.
+	// Do not reuse a key that the policy has ever listed, because it may be on the lost computer. The exception is the
+	// key that an earlier run of this command chose.
 	ch := change{user: typed.Person, purpose: lostComputer}
 	wanted := keys.Wanted{Name: cmp.Or(typed.Key, saved.Key), Touch: keys.Touches[ch.factor(doc)], NoPassphrase: flags.Yes}
 	if saved.Person == "" {

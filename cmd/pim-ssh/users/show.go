@@ -26,7 +26,7 @@ type Description struct {
 	Approves []statement.RoleName `json:"approves"`
 	Caveat   string               `json:"caveat,omitzero"` // why these lists may be incomplete
 
-	eligibility []string // Eligible, with dates and hosts
+	eligibility []string // the roles in Eligible, with their dates and hosts
 }
 
 // Describe returns what the policy says about a user, who need not be listed in it.
@@ -90,7 +90,7 @@ func (d Description) Facts() []term.Field {
 		{Label: "groups", Lines: d.Groups}}
 }
 
-// Folded returns the user's credentials, which a web page folds away.
+// Folded returns the user's credentials, which a web page shows in a collapsed section.
 func (d Description) Folded() []term.Field {
 	if !d.Listed {
 		return nil

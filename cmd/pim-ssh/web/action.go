@@ -49,8 +49,8 @@ type action struct {
 	Agreed        bool
 	Done          bool
 	Pending       stillPending
-	IsUnconfirmed bool     // it is done, but has not taken effect everywhere
-	Said          []string // what the command would have printed
+	IsUnconfirmed bool     // the action is done, but has not taken effect everywhere
+	Said          []string // the lines that the equivalent CLI command would have printed
 	Problem       *layout.Problem
 	Next          link
 	Back          string // a link back to the form, with the user's input filled in
@@ -59,7 +59,7 @@ type action struct {
 // maxActions is how many actions are remembered.
 const maxActions = 100
 
-// actions holds the latest actions. One runs at a time, so the terminal's last card is the one that gets signed.
+// actions holds the latest actions. Only one runs at a time, so the user always signs what the terminal showed last.
 type actions struct {
 	mu   sync.Mutex // held only to copy or change an action
 	last int

@@ -87,7 +87,7 @@ func readAlerts(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		return content{}, err
 	}
-	if len(rows) == 0 || rows[0].Severity != policy.Critical { // no warning is shown above a critical alert
+	if len(rows) == 0 || rows[0].Severity != policy.Critical { // do not show host warnings above a critical alert
 		hosts.WarnOfRefusingHosts(ctx, c)
 	}
 

@@ -18,7 +18,7 @@ import (
 type grantFilter struct {
 	Since, Until, Person, Host, Role, Account string
 
-	Asked summary.Question // set by open
+	Asked summary.Question // the parsed filter, set by the open method
 }
 
 // Period returns the period in UTC.
@@ -62,7 +62,8 @@ func (f grantFilter) answer(ctx context.Context, c *cli.Connection, s *reader.Se
 	return s.Answer(ctx, audit.KeepAccount(c.Term, statement.Account(f.Account)))
 }
 
-// preview is a faster version of answer. The brokers have signed each event, but nothing else is verified.
+// preview returns the matching grants faster than the answer method does. The brokers have signed each event, but
+// nothing else is verified.
 func (f grantFilter) preview(c *cli.Connection, s *reader.Selection) (a reader.Answer, _ error) {
 	all, err := s.Grants()
 	if keep := audit.KeepAccount(c.Term, statement.Account(f.Account)); keep != nil && err == nil {

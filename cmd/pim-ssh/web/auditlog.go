@@ -36,9 +36,9 @@ const (
 
 // auditViews are the views that read the audit log.
 type auditViews struct {
-	reader, player *connection // separate, so that loading a recording does not block the lists
+	reader, player *connection // two connections, so that loading a recording does not block the lists
 	identities     []age.Identity
-	last           grantList // the last verified list of a long log; guarded by reader
+	last           grantList // the last verified grant list of a long audit log; access it only while using the reader connection
 }
 
 func (a *auditViews) views() []view {
@@ -100,7 +100,7 @@ type grantList struct {
 
 	Complete  string // the link to the verified list, if this is a preview
 	IsLastDay bool   // the preview covers only the last day
-	Update    string // the link to a fresh list, if this one was reused
+	Update    string // the link that reloads the list, if a cached list is shown
 }
 
 // auditLogRow is a grant or break-glass session, formatted for display.
@@ -230,5 +230,5 @@ func (a *auditViews) saveGrants(w http.ResponseWriter, r *http.Request) {
 
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	w.Header().Set("Content-Disposition", `attachment; filename="grants.csv"`)
-	_, _ = w.Write(file.Bytes()) // it fails only when the browser has gone
+	_, _ = w.Write(file.Bytes()) // writing fails only if the browser has disconnected
 }

@@ -110,7 +110,8 @@ func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d 
 	}
 
 	if p.State == string(broker.PhaseReturned) || p.State == string(broker.PhaseRevoked) {
-		d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: p.EndedAt} // verify against the policy at the time it ended
+		// Verify against the policy that was current when the grant ended.
+		d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: p.EndedAt}
 	}
 	r, err := c.VerifyDossierContext(ctx, d)
 	switch {

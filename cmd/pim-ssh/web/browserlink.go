@@ -32,7 +32,7 @@ func (s *server) browserLink(system, address string) (link string, remove func()
 		s.ticket.path = "/" + rand.Text()
 		s.ticket.target = address
 		s.ticket.isValid.Store(true)
-		time.AfterFunc(2*time.Minute, func() { s.ticket.isValid.Store(false) }) // in case no browser uses it
+		time.AfterFunc(2*time.Minute, func() { s.ticket.isValid.Store(false) }) // expire the ticket in case no browser uses it
 		return "http://" + s.at.String() + s.ticket.path, func() {}, nil
 	}
 

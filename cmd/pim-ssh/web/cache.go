@@ -27,7 +27,7 @@ type cached[T any] struct {
 	value    T
 	err      error
 	warnings []string
-	began    time.Time // by the wall clock, which also runs while a laptop sleeps
+	began    time.Time // when the read began, by the wall clock, which also runs while a laptop sleeps
 	period   time.Duration
 	drops    int
 }
@@ -60,7 +60,7 @@ func (k *cache[T]) peek() (cached[T], bool) {
 	return k.last, isValid && age < usablePeriods*k.last.period
 }
 
-// peekUntil is peek, but waits for a recent result until ctx ends.
+// peekUntil is like peek, but waits for a recent result until ctx ends.
 func (k *cache[T]) peekUntil(ctx context.Context) (cached[T], bool) {
 	if _, isRecent := k.peek(); !isRecent {
 		k.wait(ctx)
@@ -68,14 +68,14 @@ func (k *cache[T]) peekUntil(ctx context.Context) (cached[T], bool) {
 	return k.peek()
 }
 
-// briefly is how long a page waits for a part that can also appear when it next refreshes.
+// briefly is how long a page waits for slow data. Data that takes longer appears when the page next refreshes.
 const briefly = 100 * time.Millisecond
 
 // get waits for a recent result, and repeats its warnings on the caller's connection.
 func (k *cache[T]) get(ctx context.Context, c *cli.Connection) (none T, _ error) {
 	_, earlier := k.state()
 	r, isRecent := k.peek()
-	if !isRecent && earlier != nil { // that read began before this call, so it may be too old as well
+	if !isRecent && earlier != nil { // the running read began before this call, so its result may be too old as well
 		k.wait(ctx)
 		r, isRecent = k.peek()
 	}

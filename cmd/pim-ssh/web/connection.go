@@ -21,7 +21,7 @@ const reopenAfter = 10 * time.Second
 type keyboard struct {
 	sync.Mutex
 	makeSession        func() error // opens a read session; may ask for a passphrase or a touch
-	hasStandingConsent bool         // see standingConsentNote
+	hasStandingConsent bool         // the browser may deny requests and cancel the user's own access without another prompt
 }
 
 // newKeyboard returns a keyboard whose prompts stay open until ctx ends. A prompt that was abandoned earlier would
@@ -40,7 +40,7 @@ func newKeyboard(ctx context.Context, env *cli.Env) *keyboard {
 
 // connection lends a cli.Connection, which is not safe for concurrent use, to one caller at a time.
 type connection struct {
-	env      *cli.Env // writes its output to said, and never prompts
+	env      *cli.Env // writes its output to the transcript in the field "said", and never prompts
 	terminal *term.Terminal
 	keyboard *keyboard
 	said     transcript
@@ -49,7 +49,7 @@ type connection struct {
 	turn     chan struct{} // a semaphore that guards the fields below
 	c        *cli.Connection
 	failed   bool
-	renewing chan error // nil unless the result of makeSession is awaited
+	renewing chan error // receives the result of makeSession; nil if no renewal is pending
 	renewed  time.Time
 }
 

@@ -12,11 +12,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// standingConsentNote tells the user what else their first yes to a denial or a cancellation allows.
+// standingConsentNote warns the user that confirming one denial or cancellation also lets the browser make later ones
+// without a prompt.
 var standingConsentNote = term.Field{Label: "note", Tone: term.Waiting, Lines: []string{"After a yes, the browser can deny requests " +
 	"and cancel your own access without asking here again, until you stop pim-ssh web."}}
 
-// consentFor returns the function that gets the user's consent for an action. That function calls asking before it
+// consentFor returns the function that gets the user's consent for an action. That function calls asking() before it
 // waits for the user. The caller must hold s.keyboard.
 func (s *server) consentFor(id int, c *cli.Connection, onlyGivesUp bool, asking func()) cli.Consent {
 	return func(ctx context.Context, card term.Card, question string) error {
@@ -83,7 +84,7 @@ func (s *server) confirm(ctx context.Context, card term.Card, question string, t
 	return nil
 }
 
-// withReason adds to every card the reason that is signed with it.
+// withReason wraps consent so that each confirmation prompt also shows the reason that the user will sign.
 func withReason(consent cli.Consent, reason string) cli.Consent {
 	return func(ctx context.Context, card term.Card, question string) error {
 		return consent(ctx, card.With([]term.Field{{Label: "your reason", Lines: cli.NonEmpty(reason), Quoted: true}}), question)

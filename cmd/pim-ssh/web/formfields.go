@@ -31,8 +31,8 @@ type durationChoice struct {
 	IsChosen     bool
 }
 
-// durationChoices returns the options of a duration menu: some common values, the chosen value and those in more. It
-// leaves out any above longest.
+// durationChoices returns the options of a duration menu: some common values, the chosen value and any extra arguments.
+// It leaves out durations above the given maximum.
 func durationChoices(longest statement.Seconds, chosen string, more ...statement.Seconds) (choices []durationChoice) {
 	const minute, hour = 60, 3600
 	before, _ := cli.ParseDuration(chosen) // an error gives 0, which is filtered out below
@@ -49,7 +49,7 @@ func durationChoices(longest statement.Seconds, chosen string, more ...statement
 // codeField says whether a form asks for a TOTP code.
 type codeField struct {
 	Wanted bool
-	Fresh  string // how long after one code no new code is needed; may be ""
+	Fresh  string // how long a user needs no new TOTP code after entering one; may be ""
 }
 
 func newCodeField(role policy.Role, factor policy.FactorKind) codeField {

@@ -16,7 +16,7 @@ type frame struct {
 	rights             rights
 }
 
-// rights is all that decides what a user may read.
+// rights holds everything that determines which data a user may read.
 type rights struct {
 	person                statement.Person
 	revision              uint64
@@ -40,7 +40,7 @@ func (s *server) setFrame(c *cli.Connection) {
 	}
 }
 
-// page returns an empty page under a tab.
+// page returns an empty page, with the given tab selected.
 func (s *server) page(title, tab string) layout.Page {
 	f := s.frame.Load()
 	p := layout.Page{Title: title, Person: f.person, Deployment: f.deployment, Tabs: slices.Clone(f.tabs)}

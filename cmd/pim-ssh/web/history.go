@@ -13,7 +13,7 @@ import (
 // ownRow is one of the user's own requests, with what they can do about it.
 type ownRow struct {
 	requestview.Summary
-	Login string // the ssh command for its first host
+	Login string // the ssh command for the grant's first host
 	Again string
 }
 

@@ -133,7 +133,8 @@ func (s *server) ask(ctx context.Context, c *cli.Connection, fields url.Values, 
 	}
 	at := fields.Get("at")
 	if at != "" {
-		at = cmp.Or(fields.Get("instant"), at+":00Z") // common.js adds the instant; without scripts, the form asks for UTC
+		// Common.js sends the exact time in the "instant" field; without JavaScript, the user enters the time in UTC.
+		at = cmp.Or(fields.Get("instant"), at+":00Z")
 	}
 	return s.submit(ctx, c, requests.Wish{Subject: subject, At: at}, fields, consent)
 }

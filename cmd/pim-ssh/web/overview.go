@@ -27,7 +27,7 @@ type overviewPage struct {
 	Unconfirmed     few[unconfirmedEnd]
 	Critical        few[alertGroup]
 	Policy          few[requests.Item]
-	Unread          []string // as in requests.Inbox
+	Unread          []string // see requests.Inbox.Unread
 	NotReady        few[hostRow]
 	Sees            string
 	MayRequest      bool

@@ -19,7 +19,7 @@ import (
 // requestPage is one request or grant, with the actions that the user can take.
 type requestPage struct {
 	requestview.Page
-	Shown string // see shownAs
+	Shown string // the hashes of the request and policy that the page shows; see shownAs
 	Typed url.Values
 
 	Decide      bool
@@ -30,10 +30,10 @@ type requestPage struct {
 	Code        codeField
 
 	End       statement.How
-	Logins    []string              // the ssh commands that work here
+	Logins    []string              // the ssh commands that work on this computer
 	Extend    *termsForm            // nil unless the grant is the user's own, and active
 	Extension []requestview.Summary // the related requests that are open
-	Again     string                // the link to request the same again
+	Again     string                // the link to repeat this request
 	IsAuditor bool
 }
 

@@ -61,7 +61,7 @@ func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, 
 }
 
 type reviewPage struct {
-	Grant *requestview.Page // nil: Card is shown
+	Grant *requestview.Page // if nil, the page shows Card instead
 	Card  term.Card
 	Shown string
 	Typed url.Values

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// rolesWhere returns the names of some roles, sorted.
+// rolesWhere returns the sorted names of the roles for which wanted returns true.
 func rolesWhere(doc *policy.Document, wanted func(statement.RoleName) bool) []statement.RoleName {
 	return cli.Keep(slices.Sorted(maps.Keys(doc.Roles)), wanted)
 }

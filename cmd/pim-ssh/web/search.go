@@ -15,7 +15,7 @@ type searchPage struct {
 	Filter   grantFilter
 	Text     string
 	HasKey   bool
-	Complete string // the link to the result, if the search is still to come
+	Complete string // the link to the search results, if the search has not run yet
 	Mistake  *layout.Problem
 
 	*play.Matches // nil before a search

@@ -29,7 +29,7 @@ type server struct {
 	keyboard *keyboard
 	reader   *connection
 	actions  actions
-	asked    chan struct{} // wakes collect
+	asked    chan struct{} // wakes the goroutine that fetches certificates (server.collect)
 	frame    atomic.Pointer[frame]
 	audit    *auditViews
 
@@ -56,7 +56,7 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 
 	statement.GrowCache(50_000) // the pages of a large fleet verify the same enrolments and reports
 	s := &server{env: env, at: at, secret: secret, keyboard: k}
-	s.fleet = newCache(ctx, s, readFleet, fleet.period) // first, because every other connection uses it
+	s.fleet = newCache(ctx, s, readFleet, fleet.period) // create the fleet cache first, because every other connection uses it
 	s.situation = newCache(ctx, s, readSituation, every[situation](5*time.Second))
 	s.readiness = newCache(ctx, s, s.readReadiness, every[readiness](10*time.Second))
 	s.past = newCache(ctx, s, requests.ReadPast, every[requests.Past](5*time.Minute))

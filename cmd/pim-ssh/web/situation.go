@@ -8,8 +8,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/requests"
 )
 
-// situation is what the overview, the tabs' counts and the pages of users, roles and hosts share. It has only what the
-// user may see.
+// situation is the data that is shared by the overview, the counts on the tabs, and the user, role and host pages. It
+// contains only what the user may see.
 type situation struct {
 	At              statement.Time
 	Waiting, Grants requests.Listed
@@ -17,7 +17,7 @@ type situation struct {
 	Inbox           requests.Inbox
 	Alerts          []alertRow
 
-	Unchecked map[string]string // why a part could not be read, by its name
+	Unchecked map[string]string // maps the name of each part that could not be read to the reason
 }
 
 func readSituation(ctx context.Context, c *cli.Connection) (now situation, err error) {
@@ -51,7 +51,7 @@ func (now situation) tabCounts() map[string]int {
 		"access": len(now.Grants.Summaries), "alerts": len(now.Alerts)}
 }
 
-// few is the start of a list, and the link to all of it.
+// few holds the first rows of a list, and a link to the full list.
 type few[T any] struct {
 	Rows  []T
 	Total int

@@ -34,10 +34,10 @@ type view struct {
 	read func(ctx context.Context, c *cli.Connection, query url.Values) (content, error)
 
 	reader          *connection   // a separate connection for a slow view; nil means server.reader
-	hasHeading      bool          // its template has the h1
+	hasHeading      bool          // the view's template has its own h1 heading
 	still           bool          // the page does not refresh automatically
 	timeout         time.Duration // overrides readTimeout; if set, a browser disconnect also cancels the read
-	styles, scripts []string      // files in static
+	styles, scripts []string      // file names in the static directory
 }
 
 // content is what a view shows. Rows that can appear or disappear need an HTML id, so that live.js can track them.

@@ -23,7 +23,7 @@ func (s *server) views() []view {
 	}, s.audit.views())
 }
 
-// forms returns everything that can be signed here.
+// forms returns all forms, one for each action that a user can sign in the web UI.
 func (s *server) forms() []form {
 	return []form{
 		{path: "decide", view: "request", key: "id", do: decide, onlyGivesUp: isDenial},

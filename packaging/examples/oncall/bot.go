@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// request is a line of the inbox. The requester signed every field but Needs, and the CLI verified them. The full ID is
-// a hash of the signed request, so a broker cannot make `pim-ssh approve` sign another one.
+// request is one line of the output of `pim-ssh inbox`. The requester signed every field but Needs, and the CLI
+// verified them. The full ID is a hash of the signed request, so a broker cannot make `pim-ssh approve` approve a
+// different request.
 type request struct {
 	ID       string          `json:"id"`
 	User     string          `json:"person"`
@@ -38,7 +39,7 @@ func parseInbox(lines []byte) map[string][]request {
 }
 
 type bot struct {
-	schedules  map[string]schedule // by role
+	schedules  map[string]schedule // the on-call schedule of each role
 	retryEvery time.Duration
 	outcomes   map[string]string // the last logged outcome of each request
 }
@@ -76,7 +77,7 @@ func (b bot) checkRoles(ctx context.Context) {
 	var me struct {
 		Approves []string `json:"approves"`
 	}
-	text, _ := pimSSH(ctx, "account", "whoami").Output() // it prints its own errors
+	text, _ := pimSSH(ctx, "account", "whoami").Output() // pim-ssh prints its own errors
 	if json.Unmarshal(text, &me) != nil {
 		return
 	}
@@ -100,7 +101,7 @@ func (b bot) logSchedules(ctx context.Context) {
 	}
 }
 
-// signalWriter discards what is written, and signals that there was something.
+// signalWriter is an io.Writer that discards the data, and signals each write on the channel.
 type signalWriter chan bool
 
 func (d signalWriter) Write(text []byte) (int, error) {
@@ -111,9 +112,9 @@ func (d signalWriter) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// checkInbox approves what it can. It reads each schedule at most once.
+// checkInbox approves the pending requests of users who are on call. It reads each schedule at most once.
 func (b bot) checkInbox(ctx context.Context) {
-	lines, _ := pimSSH(ctx, "inbox").Output() // it prints its own errors
+	lines, _ := pimSSH(ctx, "inbox").Output() // pim-ssh prints its own errors
 	pending := parseInbox(lines)
 	for role, schedule := range b.schedules {
 		if pending[role] == nil {

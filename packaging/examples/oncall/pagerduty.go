@@ -69,7 +69,8 @@ func (p *pagerDuty) schedule(policy string, levels []int) schedule {
 	}
 }
 
-// readPage sends neither since nor until, so PagerDuty lists only the current shifts.
+// readPage fetches one page of shifts. It omits the "since" and "until" parameters, so PagerDuty lists only the current
+// shifts.
 func (p *pagerDuty) readPage(ctx context.Context, policy string, offset int) (onCallPage, error) {
 	if time.Now().Before(p.limitedUntil) {
 		return onCallPage{}, fmt.Errorf("rate limited until %s", p.limitedUntil.Format(time.RFC3339))

@@ -47,7 +47,7 @@ func commandSchedule(command []string) schedule {
 	return func(ctx context.Context) ([]shift, error) {
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 		cmd.Stderr = os.Stderr
-		cmd.WaitDelay = time.Second // its children may keep the pipe open
+		cmd.WaitDelay = time.Second // the command's child processes may keep the pipe open
 		out, err := cmd.Output()
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", command[0], err)

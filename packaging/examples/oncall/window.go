@@ -7,11 +7,12 @@ import (
 )
 
 const (
-	signingTime  = 30 * time.Second // pim-ssh approve is killed after this, because a slow broker could delay its signature
-	minValidity  = time.Minute      // the time allowed for an approval to reach a broker
-	minDuration  = time.Minute      // a grant is never shortened to less than this
-	maxLeadTime  = time.Hour        // a request that starts later waits, because the schedule may still change
-	maxOpenEnded = time.Hour        // the longest grant during a shift that has no end
+	signingTime = 30 * time.Second // pim-ssh approve is killed after this, because a slow broker could delay its signature
+	minValidity = time.Minute      // the time allowed for an approval to reach a broker
+	minDuration = time.Minute      // a grant is never shortened to less than this
+	// A request that starts further ahead than this is not approved yet, because the schedule may change.
+	maxLeadTime  = time.Hour
+	maxOpenEnded = time.Hour // the longest grant during a shift that has no end
 )
 
 // approval holds the values of `pim-ssh approve --for` and `--valid`.

@@ -27,7 +27,7 @@ const listName = "blocked-keys"
 type listFile struct {
 	path    string
 	seen    fs.FileInfo // the file's state when it was last checked or written; nil if it did not exist
-	changes uint64      // List.changes at that time; 0 if the file has not been synced
+	changes uint64      // the value of List.changes when the file was last synced; 0 if it never was
 	failed  bool        // the last write failed
 }
 
@@ -110,7 +110,8 @@ func (l *List) Sync(doc *policy.Document) {
 	l.dropUnblockable(doc)
 	enforcing := l.config.IsEnforcing()
 	fresh := l.takePending(enforcing)
-	errs := []error{l.noteLogins(fresh, enforcing)} // also done before the lists are written, in case the agent dies in between
+	// Also record the logins before the lists are written, in case the agent dies in between.
+	errs := []error{l.noteLogins(fresh, enforcing)}
 
 	hadGap := true // stays true if neither copy has been intact ever since the last call
 	for i, f := range l.files {
@@ -144,8 +145,8 @@ func (l *List) Sync(doc *policy.Document) {
 	l.unwritten = err
 }
 
-// currentName is an empty file in RunDir. It exists while the list there is complete, or rightly absent, so that the PAM
-// module need not read the list on a disk that may hang.
+// currentName is an empty marker file in RunDir. It exists while the list of blocked keys in RunDir is up to date, so
+// that the PAM module need not read the copy on a disk that may hang.
 const currentName = listName + "-current"
 
 // markRunListCurrent creates or removes the currentName file. Without it the module reads both lists, so errors do not
@@ -179,7 +180,7 @@ func (l *List) keys() []statement.Key {
 
 // syncFile brings one copy of the list up to date, and reports whether another process had modified it.
 func (l *List) syncFile(f *listFile) (wasChanged bool, err error) {
-	info, _ := os.Lstat(f.path) // nil if it is missing
+	info, _ := os.Lstat(f.path) // info is nil if the file is missing
 	wasChanged = f.changes != 0 && !isSameVersion(info, f.seen)
 
 	l.mu.Lock()

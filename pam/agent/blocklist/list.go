@@ -34,23 +34,24 @@ type Config struct {
 type List struct {
 	config Config
 
-	// syncing is held during Sync, which alone uses files and count. Answers to sudo never wait for the disk.
+	// syncing is held during Sync, the only method that uses the fields "files" and "count". Answers to sudo never wait
+	// for the disk.
 	syncing sync.Mutex
 	files   []*listFile
-	count   int            // what CountFile says
-	disk    storage.Waiter // for the files in StateDir
+	count   int            // the number that is saved in CountFile
+	disk    storage.Waiter // limits how long operations on the files in StateDir are waited for
 
 	mu         sync.Mutex // guards the fields below; locked after syncing
 	blocked    map[statement.Key]block
-	changes    uint64 // counts the changes to blocked, to detect outdated files
+	changes    uint64 // counts changes to the set of blocked keys, to detect outdated files
 	logins     earlierLogins
 	lost       int                     // number of keys missing from the files at startup; reset once a broker has sent them all
 	notLifted  map[statement.Key]error // why this host refused the unblock that brokers sent
-	named      map[statement.Key]bool  // blocked keys that brokers have named since the last Complete
+	named      map[statement.Key]bool  // blocked keys that brokers have sent since the last call of Complete
 	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
 	unwritten  error                   // why the last Sync failed
 	repaired   string                  // the file that was repaired last
-	repairedAt time.Duration           // boottime
+	repairedAt time.Duration           // boottime of the last repair
 }
 
 // block is what a host keeps of the newest verified block of a key.
@@ -88,8 +89,9 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 
 	delete(l.notLifted, key)
 	order := broker.OrderOf(b)
-	// A signer could name a revision so far in the future that no unblock would ever be newer. If the revision is real,
-	// brokers send the block again once this host has it, because the digests differ.
+	// Cap the revision, because a signer could name one so far in the future that no unblock would ever be newer. If
+	// the revision is real, the digests of the block lists will differ, so brokers send the block again once this host
+	// has that revision.
 	order.Revision = min(order.Revision, chain.Ref().Revision)
 	if !isBlocked || order.After(known.order) {
 		l.blocked[key] = block{b.Of, order}
@@ -167,7 +169,8 @@ func (l *List) CheckSigners(id broker.GrantID, signers []statement.Key) error {
 // repairShownFor is how long a repair stays among the findings, so that operators hear of it.
 const repairShownFor = 10 * time.Minute
 
-// Findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
+// Findings returns the problems with the list of blocked keys, at most one for each finding ID. None of them keeps a
+// grant from starting.
 func (l *List) Findings() []finding.Finding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -203,6 +206,7 @@ func (l *List) Findings() []finding.Finding {
 	return found
 }
 
-// earlierDeploymentHint is for a block from before join --replace. The new deployment may be unable to lift it, because
-// its revisions start at 1 again, and it may not list the key. The command is too long for a finding.
+// earlierDeploymentHint is the advice for a key that was blocked before pim-hostd join --replace. The new deployment
+// may be unable to unblock the key, because its revisions start at 1 again and it may not list the key. The hint refers
+// to the manual, because the command is too long for a finding.
 const earlierDeploymentHint = "; if an earlier deployment blocked it, root removes the block: see block_forgotten in findings.md"

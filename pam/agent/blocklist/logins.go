@@ -27,10 +27,10 @@ const loginsName = "blocked-logins.json"
 
 // earlierLogins says which logins a blocked key may have opened.
 type earlierLogins struct {
-	Moments  []moment `json:"moments"`  // each key is in at most one moment
+	Moments  []moment `json:"moments"`  // when the keys stopped working; each key is in at most one entry
 	Observed bool     `json:"observed"` // the host was in observe mode at the last Sync, so blocked keys could still log in
 
-	pending []statement.Key // blocked since the last Sync
+	pending []statement.Key // keys that were blocked since the last Sync
 	unsaved bool
 }
 
@@ -110,8 +110,8 @@ func (e *earlierLogins) add(now moment) {
 	e.unsaved = true
 }
 
-// loginCgroups lists the sessions and user managers of all accounts. Without privilege a process can move among those
-// of its account, but cannot leave them or make another.
+// loginCgroups lists the cgroups of all logind sessions and systemd user managers. An unprivileged process can move
+// among its account's cgroups in this list, but cannot leave them or create another.
 func loginCgroups(trees []system.Hierarchy) map[string]uint64 {
 	found := map[string]uint64{}
 	for _, tree := range trees {

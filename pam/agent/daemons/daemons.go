@@ -21,7 +21,7 @@ type Processes map[int]system.Stat
 
 // Read returns the processes of a session, or none if there are too many.
 func Read(session system.Cgroup) Processes {
-	pids, _ := session.PIDs() // a cgroup that is gone has none
+	pids, _ := session.PIDs() // a cgroup that is gone has no processes
 	if len(pids) == 0 || len(pids) > maxProcesses {
 		return nil
 	}
@@ -32,7 +32,7 @@ func Read(session system.Cgroup) Processes {
 func (all Processes) Daemons(leaders ...int) (found []system.Stat) {
 	for _, p := range all {
 		parent, hasParent := all[p.Parent]
-		// A login's recorder adopts orphans. Its oldest child is the command.
+		// pim-record adopts the orphans of a recorded login. Only its oldest child is the login's own command.
 		isAdopted := parent.Name == recorder && all.hasOlderSibling(p)
 		if (!hasParent || isAdopted) && p.Name != recorder && !slices.Contains(leaders, p.PID) {
 			found = append(found, p)

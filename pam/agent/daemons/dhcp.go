@@ -38,7 +38,7 @@ func (all Processes) DHCPClient(daemon system.Stat) (pids []int) {
 func exeLink(pid int) string { return "/proc/" + strconv.Itoa(pid) + "/exe" }
 
 func executableOf(pid int) string {
-	path, _ := os.Readlink(exeLink(pid)) // a process that has exited has none
+	path, _ := os.Readlink(exeLink(pid)) // the path is empty if the process has exited
 	return path
 }
 

@@ -38,7 +38,8 @@ func (g Grant) withAccount(claim broker.Grant, account statement.Account) Grant 
 	return g
 }
 
-// withAccountOf keeps the result of the check when a grant is proved again. The agent repeats it after a revision.
+// withAccountOf keeps the result of the account name check when a grant is verified again. The agent repeats that check
+// after a policy revision.
 func (g Grant) withAccountOf(before Grant) Grant {
 	if g.Claim == nil || before.Claim == nil || g.Claim.Account != before.Claim.Account {
 		return g
@@ -47,7 +48,8 @@ func (g Grant) withAccountOf(before Grant) Grant {
 	return g.withAccount(*g.Claim, before.Account)
 }
 
-// SetAccount stores the account that a grant's claim resolves to on this host, or "" if the holder may use none.
+// SetAccount stores the account on this host that a grant's claimed account name resolves to. It is "" if the holder
+// may use no account.
 func (l *Ledger) SetAccount(stem broker.Stem, claimed, account statement.Account) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,7 +62,8 @@ func (l *Ledger) SetAccount(stem broker.Stem, claimed, account statement.Account
 	l.changed.Set()
 }
 
-// Claims returns the grants that have not ended and whose holder's account is a claim, sorted by expiry.
+// Claims returns the grants whose holder's account name the agent has to check, sorted by expiry. It omits grants that
+// have ended.
 func (l *Ledger) Claims() (found []Grant) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

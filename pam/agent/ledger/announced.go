@@ -19,16 +19,18 @@ import (
 // contact before that, when brokers did not have the revision yet. Such revisions are routine, and a host that was
 // offline must not be unusable for another delay for each one that it missed.
 type announced struct {
-	Proof statement.Proof   `json:"proof"`
-	Seen  statement.Time    `json:"seen"`  // by the wall clock, which is used after a boot
-	Boot  string            `json:"boot"`  // id of the boot in which Since was read
-	Since statement.Seconds `json:"since"` // boottime of Seen, which setting the clock does not change
-	// how much of the delay had passed at Seen, because the host had no contact
+	Proof statement.Proof `json:"proof"`
+	Seen  statement.Time  `json:"seen"` // when this host first saw the revision, by the wall clock; used after a reboot
+	Boot  string          `json:"boot"` // id of the boot in which Since was read
+	// When this host first saw the revision, in boottime, which setting the clock does not change.
+	Since statement.Seconds `json:"since"`
+	// Offline is how much of the delay had already passed when this host first saw the revision, because the host was
+	// offline.
 	Offline statement.Seconds `json:"offline,omitzero"`
 
 	delay      time.Duration
 	byStewards bool
-	inForce    bool // brokers have adopted it: they sent it as a policy, and not as announced
+	inForce    bool // the brokers have already adopted the revision, and sent it as the current policy
 }
 
 // takeAnnounced notes a revision that has a delay. It ignores other announced revisions.
@@ -49,7 +51,7 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	r.announced.inForce = heldBack || inForce
 	err = r.followAnnounced()
 	if errors.Is(err, ErrStartOver) && len(early.Stewards) > 0 && !heldBack {
-		return nil // it was adopted on arrival, so nothing was skipped
+		return nil // the revision was adopted on arrival, so no grants were skipped
 	}
 	return err
 }
@@ -84,7 +86,8 @@ func (l *Ledger) timeOffline(limit statement.Seconds) statement.Seconds {
 	return min(wholeSeconds(l.clock.Boot()-contact.Boot), limit)
 }
 
-// remaining is how long this host still waits; ≤ 0 when the delay is over.
+// remaining returns how much of the revision's delay is left on this host. The result is at most 0 once the delay is
+// over.
 func (a *announced) remaining(c clock.Clock) time.Duration {
 	return a.delay - a.Offline.Std() - (c.Boot() - a.Since.Std())
 }

@@ -78,7 +78,7 @@ type checkpointCache struct {
 	policy statement.Hash // hash of the revision that it was verified with
 }
 
-// open is audit.Open with the keys of the current policy.
+// open verifies a checkpoint with the keys of the current policy, and caches the result.
 func (c *checkpointCache) open(text []byte, chain policy.Chain) (audit.Signed, error) {
 	if len(text) > 0 && c.policy == chain.Ref().Hash && bytes.Equal(text, c.signed.Text) {
 		return c.signed, nil
@@ -187,7 +187,7 @@ func (l *Ledger) setCheckpoint(verified *audit.Signed) {
 	l.checkpoint = verified
 }
 
-// saveCheckpoint makes a checkpoint the newest, on disk first.
+// saveCheckpoint stores a verified checkpoint as the newest, first on disk and then in memory.
 func (l *Ledger) saveCheckpoint(verified audit.Signed) error {
 	if err := l.agentDir.Put(verified.Text, storage.CheckpointFile); err != nil {
 		return fmt.Errorf("cannot save the checkpoint: %w", err)

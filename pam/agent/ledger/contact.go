@@ -14,7 +14,7 @@ import (
 // back does not make a contact newer. The zero value means never.
 type Contact struct {
 	Wall statement.Time
-	Boot time.Duration // the same moment on this boot's boottime clock
+	Boot time.Duration // the time of the contact on this boot's boottime clock
 }
 
 // contactAt makes a Contact of a wall time, which may be from before a restart.
@@ -23,8 +23,8 @@ func contactAt(wall statement.Time, clock clock.Clock) Contact {
 	return Contact{Wall: wall, Boot: clock.Boot() - age}
 }
 
-// contactFile, in /run, has the boottime of the last contact. So setting the clock does not change its age for a new
-// agent either, as long as the machine does not reboot.
+// contactFile, in /run, holds the boottime of the last contact with a broker. So setting the clock does not change the
+// contact's age even if the agent restarts, as long as the machine does not reboot.
 const contactFile = "last-contact.json"
 
 func (l *Ledger) loadContact(inAgentDir statement.Time) (Contact, error) {
@@ -46,14 +46,16 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	}
 	r.warnOfDelay()
 	if r.skipped.mayLackEnd {
-		return nil // already logged
+		return nil // the skipped frame was already logged
 	}
 	if r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
-		return nil // already logged
+		return nil // takeCheckpoint has logged the error
 	}
 	awaitsStewardsDelay := r.announced != nil && r.announced.inForce && r.announced.byStewards
 	if awaitsStewardsDelay {
-		return nil // a contact would start the delay anew for each later revision that this host has missed
+		// Do not count this heartbeat as contact, which would restart the delay for each later revision that this host
+		// has missed.
+		return nil
 	}
 
 	now := l.clock.Now()

@@ -12,8 +12,8 @@ import "pim-ssh/pam/storage"
 const errNeedsList = StaleError("this host may have lost revocations in a disk failure, and has not " +
 	"reached a broker since")
 
-// checkUpToDate decides whether this host must wait for a broker's list. The answer is saved, because stopping this agent
-// cleanly would not make the disk any newer.
+// checkUpToDate decides whether this host must wait for a broker's list of active grants. The decision is saved,
+// because the state on disk would still be out of date after a clean restart.
 func (l *Ledger) checkUpToDate() {
 	l.needsList = l.agentDir.MayBeOutOfDate() || l.agentDir.Has(storage.NeedsListFile)
 	if l.needsList {

@@ -21,8 +21,8 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 		if err := r.takeEnded(d.Request.Hash(), t); err != nil {
 			return err
 		}
-		// The tombstone ends the grant. With the end merged in, the proof would no longer show whose grant it was, and
-		// the reports about its sessions still need that.
+		// The tombstone is enough to end the grant, so leave the stored proof unchanged. A proof that includes the end
+		// no longer shows whose grant it was, and session reports still need that.
 		if g, known := l.Lookup(stem); known && g.Refused == nil {
 			return nil
 		}
@@ -43,12 +43,12 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	defer l.saving.Unlock()
 	if held, known := l.dossierOf(d.Stem()); known {
 		if d, err = broker.Merge(held, d); err != nil {
-			return false, nil // another request with the same stem: the first one stays
+			return false, nil // a different request has the same ID; keep the request that arrived first
 		}
 		had := encodeDossier(held)
 		has := encodeDossier(d)
 		if bytes.Equal(had, has) || len(has) > watch.MaxFrame {
-			return false, nil // nothing new, or larger than any frame of a broker
+			return false, nil // the merged proof has nothing new, or is larger than any frame that a broker can send
 		}
 	} else if l.forgotten.Covers(d.Span()) {
 		return true, nil
@@ -56,11 +56,11 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	return false, l.proveAndSave(d, true)
 }
 
-// proveAndSave verifies a grant proof, saves it with the provider keys that verified it, and only then adds it to the
-// ledger. Unless isNew is set, the proof is saved only if it verifies. The caller holds saving.
+// proveAndSave verifies a grant proof, saves it with the identity provider keys that verified it, and only then adds it
+// to the ledger. Unless isNew is set, the proof is saved only if it verifies. The caller holds l.saving.
 func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
-	proved := l.proveWithCopies(d, before.kept) // without mu, so that answers do not wait for the signatures
+	proved := l.proveWithCopies(d, before.kept) // l.mu is not held, so that logins and sudo do not wait for the signature checks
 	if before.Stem == "" || before.Refused != nil {
 		l.DelayLogins(proved)
 	}
@@ -94,6 +94,6 @@ func (l *Ledger) dossierOf(stem broker.Stem) (d broker.Dossier, known bool) {
 
 // encodeDossier returns a grant proof as JSON.
 func encodeDossier(d broker.Dossier) []byte {
-	data, _ := json.Marshal(d) // no error: it was read from JSON
+	data, _ := json.Marshal(d) // cannot fail, because the proof was decoded from JSON
 	return data
 }

@@ -17,19 +17,21 @@ import (
 
 // Grant is a copy of what the ledger knows about one request. A Snapshot decides whether it may start a session.
 type Grant struct {
-	broker.Grant                    // as it applies to this host; if Refused is set, only ID and Stem are valid
-	Certified    statement.Time     // the end of its certificates; later than Until if an eligibility ends sooner here
-	Refused      error              // why its proof does not verify under the current policy
-	Tombstone    *storage.Tombstone // how it ended; set once and never changed
-	Unreported   bool               // it ended since this agent started, and MarkReported was not called yet
+	broker.Grant // the grant as it applies to this host; if Refused is set, only ID and Stem are valid
+	// When the grant's certificates expire; later than Until if the holder's eligibility ends sooner on this host.
+	Certified  statement.Time
+	Refused    error              // why the grant proof does not verify under the current policy
+	Tombstone  *storage.Tombstone // how the grant ended; set once and never changed
+	Unreported bool               // the grant has ended since this agent started, and MarkReported was not called yet
 
-	Claim          *broker.Grant // the grant with the account that a token claims; nil if none does. See account.go.
-	IsClaimChecked bool          // SetAccount was called for it
+	// A copy of the grant with the holder's unchecked account name; nil if no check is needed (see account.go).
+	Claim          *broker.Grant
+	IsClaimChecked bool // the agent has checked the account name and called SetAccount
 
-	signers []statement.Key // the keys that signed its messages, if it is proved; see CheckSigners
+	signers []statement.Key // the keys that signed the messages of a verified grant; see CheckSigners
 
-	// See signin.go.
-	kept    storage.ProviderKeys // the identity providers' keys that verified it
+	// The following fields are for grants that depend on an identity provider; see signin.go.
+	kept    storage.ProviderKeys // the identity providers' keys that verified the grant
 	awaits  statement.IssuerName // for a refused grant: the identity provider whose keys could still verify it
 	isAhead bool                 // the provider's keys verify the grant, but it is dated in the future
 }
@@ -38,12 +40,13 @@ type Grant struct {
 type heldDossier struct {
 	dossier broker.Dossier
 	grant   Grant
-	heldAt  time.Duration // boottime at which this agent first held it
+	heldAt  time.Duration // boottime at which this agent first held the proof
 
-	loggedReason string // why it gives no access, as last logged
+	loggedReason string // why the proof gives no access, as last logged
 }
 
-// prove is the only way from a grant proof to a grant. It runs again whenever the policy changes.
+// prove verifies a grant proof and returns the grant. Every grant in the ledger comes from here, and is verified again
+// whenever the policy changes.
 func prove(chain policy.Chain, d broker.Dossier, kept storage.ProviderKeys, host broker.Host) Grant {
 	whole, err := broker.Prove(withKeptKeys(chain, kept), d)
 	g := Grant{Grant: whole.On(host), Certified: whole.Until, Refused: err, kept: kept}
@@ -55,7 +58,8 @@ func prove(chain policy.Chain, d broker.Dossier, kept storage.ProviderKeys, host
 	return g.withoutClaimedAccount(chain.Current())
 }
 
-// hold puts a grant proof into the ledger with what it proves. A grant that has ended stays ended. The caller holds mu.
+// hold stores a grant proof and its verification result in the ledger. A grant that has ended stays ended. The caller
+// holds l.mu.
 func (l *Ledger) hold(d broker.Dossier, proved Grant) *heldDossier {
 	h := l.dossiers[proved.Stem]
 	if h == nil {
@@ -154,7 +158,8 @@ func (l *Ledger) Find(fits func(broker.Grant) bool) []Grant {
 	return sortedByEnd(found)
 }
 
-// FindAmong is Find among a few stems. It takes no longer when the ledger holds ten thousand other grants.
+// FindAmong is like Find, but considers only the grants with the given stems. Its speed does not depend on the size of
+// the ledger.
 func (l *Ledger) FindAmong(stems []broker.Stem, fits func(broker.Grant) bool) []Grant {
 	var found []Grant
 	for _, stem := range stems {

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 )
 
-// A login gets its Unix groups once, and the PAM module does not ask the agent about an account that has none from a
-// grant yet. So a file in this directory of RunDir makes the account's logins wait while its grant is being opened. The
-// module ignores a file that is ten seconds old, and no verdict depends on one.
+// joiningDir, in RunDir, has a file for each account whose logins must wait while a grant adds it to Unix groups. A
+// login reads its groups only once, and the PAM module does not ask the agent about an account that has no granted
+// groups yet. The module ignores a file after ten seconds, and no access decision depends on these files.
 const joiningDir = "joining"
 
 // DelayLogins makes logins to the holder's account wait for a grant's groups. It is called when a grant has just been

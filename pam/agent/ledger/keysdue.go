@@ -28,7 +28,7 @@ func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
 type Waiting struct {
 	Grant    broker.GrantID
 	Issuer   statement.IssuerName
-	Since    time.Duration // boottime
+	Since    time.Duration // boottime at which this agent first held the proof
 	LacksKey bool          // false if the key is known, but the proof is dated in the future
 }
 

@@ -60,13 +60,13 @@ type Ledger struct {
 	enforcingDisk storage.Waiter
 	wasEnforcing  atomic.Bool // the last value that was read from the disk
 
-	// saving is held while disk and memory change together, so that Reload and Prune never see one change without the
-	// other. It is held during signature checks and short waits for the disk, so no answer to sshd or sudo may wait for
-	// it. It also guards forgotten.
+	// The saving mutex is held while disk and memory change together, so that Reload and Prune never see one change
+	// without the other. It is held during signature checks and short waits for the disk, so no answer to sshd or sudo
+	// may wait for it. It also guards the field "forgotten".
 	saving    sync.Mutex
 	forgotten storage.Forgotten
 
-	// Only Maintain and Prune use these two, and only the agent's loop calls them.
+	// The next two fields need no lock: only Maintain and Prune use them, and both run in the agent's loop.
 	certain      certainTime
 	nextExpiryAt time.Duration // boottime of the next search for expired tombstones
 
@@ -76,16 +76,16 @@ type Ledger struct {
 	host       broker.Host
 	chain      policy.Chain
 	epoch      storage.Epoch
-	checkpoint *audit.Signed // the newest that was verified here; nil before the first
+	checkpoint *audit.Signed // the newest audit log checkpoint that this host has verified, or nil
 	// A grant proof is never dropped while its grant has units in systemd or files in /run.
 	dossiers   map[broker.Stem]*heldDossier
-	tombstones map[statement.Hash]storage.Tombstone // by request, also for requests whose grant proof never came
+	tombstones map[statement.Hash]storage.Tombstone // keyed by request hash; includes requests whose grant proof never arrived
 	contact    Contact
 	skew       statement.Seconds
 	rules      int64
 	newestTime statement.Time
 	stops      stopReasons
-	needsList  bool // see disk.go
+	needsList  bool // no session may start until a broker has sent its list of active grants; see disk.go
 	findings   Findings
 	warnings   map[finding.ID]finding.Finding
 	keyCopies  map[statement.IssuerName]keyCopy
@@ -137,7 +137,7 @@ func Open(c Config) (*Ledger, error) {
 	l.epoch = saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
 	l.newestTime = saved.NewestTime
-	// After a restart, the contact's age then no longer depends on the wall clock.
+	// Save the boottime of the last contact, so that its age does not depend on the wall clock after a restart.
 	l.saveBoottime(contactFile, l.contact.Wall, l.contact.Boot)
 	l.tombstones = saved.Tombstones
 	l.forgotten = saved.Forgotten
@@ -173,7 +173,7 @@ func Open(c Config) (*Ledger, error) {
 
 	l.agentDir.Reserve()
 	l.saveNewestTime(max(l.newestTime, l.clock.Now()))
-	l.checkUpToDate() // after a write, which shows whether the disk is writable
+	l.checkUpToDate() // must follow a write, which shows whether the disk is writable
 	l.proveWaiting()
 	return l, nil
 }

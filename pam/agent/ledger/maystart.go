@@ -21,14 +21,14 @@ type Snapshot struct {
 	Epoch      storage.Epoch
 	Contact    Contact
 	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last heartbeat
-	Rules      int64             // the version of the brokers' rules, from the last heartbeat; 0 before it
+	Rules      int64             // the brokers' rules version, from the last heartbeat; 0 before the first heartbeat
 	NewestTime statement.Time    // the newest time that this host has seen
 	Findings   Findings
-	needsList  bool // see disk.go
+	needsList  bool // no session may start until a broker has sent its list of active grants; see disk.go
 
-	Stopped   error // why nothing may start at all
-	Removed   error // who removed this host, and why; it is part of Stopped
-	SudoError error // why no sudo may start: what is wrong with this machine's sudo
+	Stopped   error // why no grant may start a session on this host, or nil
+	Removed   error // who removed this host, and why; Stopped includes this error
+	SudoError error // the problem with this host's sudo that keeps grants from using it, or nil
 }
 
 // Snapshot returns what is known at this moment.
@@ -53,8 +53,8 @@ func (l *Ledger) Snapshot() Snapshot {
 	return s
 }
 
-// MayStart returns an error if a grant cannot start a session on this host now. With MayStartPart and CheckSigners it
-// is the whole rule, except that the agent also checks that the grant's unit and timers exist.
+// MayStart returns an error if a grant cannot start a session on this host now. The only other checks are MayStartPart,
+// CheckSigners, and the agent's check that the grant's unit and timers exist.
 func (s Snapshot) MayStart(g broker.Grant) error {
 	if err := s.MayOpen(g); err != nil {
 		return err
@@ -65,7 +65,7 @@ func (s Snapshot) MayStart(g broker.Grant) error {
 	return s.Contact.CheckFresh(g.Offline, s.Moment)
 }
 
-// MayStartPart is MayStart for one part of what the grant gives.
+// MayStartPart is like MayStart, but also checks that one kind of access, such as logins or sudo, is not blocked.
 func (s Snapshot) MayStartPart(part finding.Part, g broker.Grant) error {
 	if err := s.MayStart(g); err != nil {
 		return err
@@ -73,7 +73,8 @@ func (s Snapshot) MayStartPart(part finding.Part, g broker.Grant) error {
 	return s.WhyWithheld(part, g)
 }
 
-// MayOpen returns an error if the agent may not make a grant's unit here and now. That needs no recent contact.
+// MayOpen returns an error if the agent may not set up a grant on this host now. Unlike MayStart, it does not require
+// recent contact with a broker.
 func (s Snapshot) MayOpen(g broker.Grant) error {
 	if err := s.checkGranting(); err != nil {
 		return err
@@ -84,8 +85,8 @@ func (s Snapshot) MayOpen(g broker.Grant) error {
 	return g.LiveOn(s.Host, s.Now())
 }
 
-// MayExtend returns an error if an extension, whose own window may not have begun, must not prolong the sessions of the
-// grant before it. An extension that could not start a session must not prolong one either.
+// MayExtend returns an error if an extension must not prolong the original grant's sessions. What keeps a grant from
+// starting sessions also keeps it from prolonging them, except that the extension's window need not have begun.
 func (s Snapshot) MayExtend(extension broker.Grant) error {
 	if err := s.checkGranting(); err != nil {
 		return err

@@ -18,16 +18,17 @@ import (
 // certainTime is a time that has passed even if this host's wall clock is wrong. It is the last time on which the host
 // and a broker agreed, plus the boottime that has elapsed since.
 type certainTime struct {
-	time  statement.Time // 0 until a broker has agreed
-	boot  time.Duration  // the same moment on the boottime clock
-	saved statement.Time // what this agent last saved
+	time  statement.Time // 0 until a broker's clock has agreed with this host's
+	boot  time.Duration  // the boottime that corresponds to the time field
+	saved statement.Time // the time that this agent last saved
 }
 
-// certainFile, in /run, has the certain time together with its boottime. So the certain time also advances while no
-// agent runs, unless the host reboots.
+// certainFile, in /run, stores the certainTime with its boottime, so that it keeps advancing while the agent is
+// stopped, unless the host reboots.
 const certainFile = "certain-time.json"
 
-// loadCertainTime continues from the last agent of this boot, or else from the time in the state directory.
+// loadCertainTime restores the certainTime that an earlier agent saved during this boot. After a reboot it continues
+// from the time in the state directory.
 func (l *Ledger) loadCertainTime(inAgentDir statement.Time) (certainTime, error) {
 	boot, err := l.loadBoottime(certainFile, inAgentDir, l.clock.Boot())
 	return certainTime{time: inAgentDir, boot: boot}, err
@@ -40,7 +41,8 @@ func (l *Ledger) saveCertainTime() {
 	l.saveBoottime(certainFile, c.time, c.boot)
 }
 
-// timeInBoot is the content of a file in /run that says at which boottime a time in the state directory was current.
+// timeInBoot is the content of a file in /run. It pairs a wall time from the state directory with the boottime of the
+// same moment.
 type timeInBoot struct {
 	Time     statement.Time `json:"time"`
 	BootID   string         `json:"boot_id"`
@@ -100,10 +102,11 @@ func (l *Ledger) saveNewestTime(newest statement.Time) {
 	l.logIfInvalid(l.agentDir.PutTime(storage.NewestTimeFile, newest))
 }
 
-// advanceCertainTime updates the certain time. It also lowers the newest time seen if only this host's clock ever
-// showed that time, and a broker agrees with the clock now. Otherwise a clock that was briefly ahead would lock
-// everyone out until that time. It never goes below the certain time, so even a compromised broker and a clock that is
-// set back cannot return to an earlier one.
+// advanceCertainTime updates l.certain, the time that is known to have passed.
+//
+// It also lowers l.newestTime if only this host's clock ever showed that time, and a broker agrees with the clock now.
+// Otherwise a clock that was briefly ahead would lock everyone out. l.newestTime never drops below l.certain, even with
+// a compromised broker and a clock that is set back.
 func (l *Ledger) advanceCertainTime() {
 	s := l.Snapshot()
 	c := &l.certain

@@ -29,7 +29,7 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	case errors.Is(err, policy.ErrAnnounced):
 		return r.takeAnnounced(p, true)
 	case errors.Is(err, policy.ErrGap) && r.announced != nil:
-		return nil // it follows the announced revision, and is requested again after that one
+		return nil // this revision follows a delayed one, and is requested again after the delay
 	case errors.As(err, &fork):
 		if l.agentDir.IsConfirmed(l.Chain(), fork.Revision) {
 			return nil
@@ -44,7 +44,7 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 		return l.agentDir.PutFork(fork)
 	case err != nil:
 		followsRefused := errors.Is(err, policy.ErrGap) && r.skipped.policyRefusedAt != 0
-		if !followsRefused { // else the earlier warning names the cause
+		if !followsRefused { // if an earlier revision was refused, its warning already names the cause
 			l.warnOfPolicy(p.Payload, err)
 		}
 		r.skipped.policyRefusedAt = l.clock.Boot()
@@ -75,7 +75,8 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 	l.saving.Lock()
 	var err error
 	if !maps.Equal(l.Chain().Current().Brokers, next.Current().Brokers) {
-		// A broker that was removed from the policy may have named any index, and the others must not seem behind it.
+		// Reset the log index. A broker that is now removed may have reported a false index, which would make the other
+		// brokers seem behind.
 		r.reachedIndex = 0
 		r.savedIndex = 0
 		err = l.agentDir.PutNumber(storage.LogIndexFile, 0)
@@ -100,8 +101,9 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 	return nil
 }
 
-// proveAgain makes a policy current, proves the grants again under it, and returns those that it no longer allows.
-// Answers wait meanwhile, so none of them sees the new policy with a grant that was proved under the old one.
+// proveAgain makes a policy current, verifies the grants again, and returns those that are no longer allowed. Logins
+// and sudo wait meanwhile, so they never see the new policy together with a grant that was verified under the old
+// policy.
 func (l *Ledger) proveAgain(chain policy.Chain, broken error) (lost map[broker.GrantID]*heldDossier) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

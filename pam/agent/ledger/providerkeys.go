@@ -88,7 +88,8 @@ func (l *Ledger) FetchKeys(ctx context.Context, name statement.IssuerName,
 	return nil
 }
 
-// saveKeyCopies writes the copies, and forgets those of identity providers that the policy no longer has.
+// saveKeyCopies saves the cached keys of identity providers. It drops the keys of providers that are no longer in the
+// policy.
 func (l *Ledger) saveKeyCopies() {
 	l.saving.Lock()
 	defer l.saving.Unlock()

@@ -25,9 +25,9 @@ const (
 	// endRetention is how long a tombstone and its grant proof are kept after the last possible window of their
 	// request.
 	endRetention = statement.Day
-	expiryPause  = time.Hour // between two searches for tombstones that have expired
+	expiryPause  = time.Hour // the interval between searches for expired tombstones
 	forgetAtOnce = 1024      // most tombstones deleted per call of Prune, so that it does not hold up the loop
-	maxCarrying  = 2048      // most extensions kept per user because older sessions depend on them
+	maxCarrying  = 2048      // the maximum number of extensions per user that are kept to let older sessions continue
 )
 
 // Prune deletes expired tombstones and keeps the ledger within its limits. It keeps the grants in onMachine, which are
@@ -73,7 +73,7 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	l.mu.Lock()
 	for i, e := range ends {
 		requests[i] = e.request
-		// Cap the span, so that a broker cannot invalidate future requests by naming a future time.
+		// Cap the time span, so that a broker cannot invalidate future requests by naming a future time.
 		l.forgotten.Add(e.span.Before(max(m.Now(), l.newestTime)), now)
 		delete(l.tombstones, e.request)
 		delete(l.dossiers, broker.StemOf(e.request))
@@ -90,9 +90,9 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	}
 }
 
-// chooseEnds returns the tombstones to delete next, which are normally those past endRetention. If the table is
-// crowded, it returns those whose windows are over or, failing that, the earlier half of those of the user who has the
-// most.
+// chooseEnds returns the tombstones to delete next. Normally those are the ones past endRetention. If there are too
+// many tombstones, it returns those of expired grants. If none has expired, it finds the user with the most tombstones
+// and returns the earlier half of theirs.
 func chooseEnds(idle []idleEnd, now statement.Time, crowded bool) []idleEnd {
 	overBy := now.Add(-endRetention)
 	if crowded {

@@ -15,10 +15,10 @@ import (
 // The host ends everything that runs under grants and never starts anything again. It continues to refuse, because a
 // removed host must not become an open one. Root can restore /etc, or enrol the machine again.
 
-// takeRemoval verifies a signed removal from a broker. It must name this machine, and its signer must have been an
-// operator in the revision that it names. A signer can name any old revision, so if the stewards have listed which of
-// that key's signatures remain valid, it must also be on that list. A valid removal stops new sessions, is saved, and
-// then ends all grants.
+// takeRemoval verifies a signed message that removes this host. The signer must have been an operator in the policy
+// revision that the message names. That can be any old revision, so stewards may list which of a key's signatures
+// remain valid, and the message must then be on that list. A valid removal stops new sessions, is saved, and then ends
+// all grants.
 func (r *Receiver) takeRemoval(p statement.Proof) error {
 	l := r.ledger
 	removal, err := hostverify.VerifyRemoval(l.Chain(), p)

@@ -34,7 +34,7 @@ func (l *Ledger) AccountOf(grant string) statement.Account {
 	return g.Account
 }
 
-// BrokerRules is the version of the rules by which brokers decide; 0 before the first contact.
+// BrokerRules returns the rules version that the brokers use, or 0 before the first contact.
 func (l *Ledger) BrokerRules() int64 { return l.Snapshot().Rules }
 
 // HasDailyBudget reports whether the policy lets brokers refuse this host's routine reports when there are too many.
@@ -55,7 +55,7 @@ type Reports interface {
 	Refused(service string, account statement.Account, grant broker.Stem, why string)
 	// Ended reports that a grant is over on this host, and how many sessions and processes ended with it.
 	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string)
-	// HasRoom reports whether one more report may wait without another being dropped.
+	// HasRoom reports whether the queue can take one more report without dropping another.
 	HasRoom() bool
 }
 

@@ -18,7 +18,8 @@ import (
 // which begins a new epoch, and every stream sends it first. This host then ends all its grants, permanently refuses
 // all earlier requests, and rejects any broker that still uses the old audit log.
 
-// takeRestore checks a restore that a broker shows, and begins its epoch if it is newer than the present one.
+// takeRestore verifies a signed message that the brokers were restored from a backup. It begins that restore's epoch if
+// it is newer than the current epoch.
 func (r *Receiver) takeRestore(p statement.Proof) error {
 	s := r.ledger.Snapshot()
 	if p.Hash() == s.Epoch.Proof.Hash() && !s.Epoch.IsZero() {
@@ -75,9 +76,9 @@ func hasSameCustodians(chain policy.Chain, revision uint64) bool {
 	return then != nil && now != nil && then.Needed >= now.Needed && maps.Equal(then.Custodians, now.Custodians)
 }
 
-// beginEpoch saves a new epoch, and then ends all grants that were requested before it. It drops the saved checkpoint
-// only if the restore says that its backup lacks events, and the current policy still lists its operator or its
-// custodians.
+// beginEpoch saves the new epoch after a restore, and then ends all grants that were requested before it. It drops the
+// saved audit log checkpoint only if the backup lacks events, and the current policy still lists the operator or
+// custodians who signed the restore.
 func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 	l := r.ledger
 	if err := errors.Join(l.agentDir.PutJSON(e.Proof, storage.EpochFile), l.agentDir.PutNumber(storage.LogIndexFile, 0)); err != nil {

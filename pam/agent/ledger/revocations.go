@@ -46,7 +46,7 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	if h != nil && h.grant.Tombstone == nil {
 		l.mu.Unlock()
 		defer l.changed.Set()
-		return l.end(h, t.How) // the agent reports it, once nothing of the grant is left
+		return l.end(h, t.How) // the agent reports the end once it has cleaned up the grant
 	}
 
 	if h != nil {
@@ -54,7 +54,7 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	}
 	t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, l.clock.Now())))
 	old, wasKnown := l.tombstones[request]
-	if wasKnown { // a span only widens: the broker that spoke first may have lied
+	if wasKnown { // only widen the tombstone's time span, because the broker that first reported it may have lied
 		t = storage.Tombstone{How: old.How, At: old.At, Span: old.Span.Join(t.Span)}
 	}
 	l.tombstones[request] = t
@@ -79,7 +79,8 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 func (s *Stream) completeList(index uint64) {
 	r := s.receiver
 	l := s.receiver.ledger
-	// A broker that is behind an index that this host has seen may lack grants that are live.
+	// Do not rely on the list of a broker whose log index is behind this host's, because the list may lack active
+	// grants.
 	if s.fromBeginning && !s.listDone && index >= r.reachedIndex {
 		l.revoke("the broker no longer lists it", func(g Grant) bool { return !s.listed[g.Stem] })
 		s.forgetSkipped()
@@ -87,7 +88,7 @@ func (s *Stream) completeList(index uint64) {
 			l.noteListed()
 		}
 	} else if s.fromBeginning && !s.listDone && l.Snapshot().needsList {
-		r.skipped.mayLackEnd = true // so the list is requested again: later streams would only continue this one
+		r.skipped.mayLackEnd = true // request the full list of grants again, because later streams would only resume this stream
 	}
 	s.listDone = true
 	r.reachedIndex = max(r.reachedIndex, index)

@@ -26,9 +26,9 @@ func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 	return chain.WithKeys(sets)
 }
 
-// proveWithCopies is prove for a grant that may need more keys than it has saved. It takes them from the cache or the
-// policy. They are saved only if they verify a grant that is not dated in the future. Otherwise a stolen key could be
-// stored now, for a window long after the provider or the stewards have withdrawn it.
+// proveWithCopies verifies a grant proof that may need identity provider keys besides those saved with it. It takes the
+// extra keys from the cache or the policy. They are saved only if they verify a grant that is not dated in the future.
+// Otherwise a stolen key could be stored now, and used long after it has been withdrawn.
 func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Grant {
 	chain := l.Chain()
 	host := l.Host()
@@ -66,15 +66,15 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 		g = prove(chain, d, kept, host)
 		if g.Refused != nil {
 			g.Refused = ahead
-			g.awaits = copied // it is retried, because this host's clock may be behind
+			g.awaits = copied // retry the proof later, because this host's clock may be behind
 			g.isAhead = true
 		}
 	}
 	return g
 }
 
-// proveSaved verifies a saved grant proof with its saved keys. A proof that is dated in the future loses them, on disk
-// too, because version 0.3.0 saved the policy's keys with such proofs.
+// proveSaved verifies a saved grant proof with its saved keys. If the proof is dated in the future, it deletes those
+// keys, on disk too. Version 0.3.0 saved the policy's keys with such proofs.
 func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
 	d := saved.Dossiers[stem]
 	host := saved.Enrolment.Host

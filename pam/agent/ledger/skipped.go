@@ -17,8 +17,8 @@ import (
 
 // Pauses before the whole list is requested again.
 const (
-	relistSoon  = 10 * time.Second // between requests, if a revocation may have been missed
-	relistLater = time.Hour        // after any other skipped frame, which will probably be skipped again
+	relistSoon  = 10 * time.Second // the pause if a revocation may have been missed
+	relistLater = time.Hour        // the pause if the skipped frame hid no revocation; it will probably be skipped again
 )
 
 // skipped tracks the frames that this host has skipped since the last full list. Times are boottimes, and 0 means
@@ -27,7 +27,7 @@ type skipped struct {
 	mayLackEnd      bool
 	firstAt         time.Duration // when the first frame was skipped
 	policyRefusedAt time.Duration // when a policy revision was last refused
-	relistedAt      time.Duration // when the list was last requested for those reasons
+	relistedAt      time.Duration // when the full list of grants was last requested because of a skipped frame or refused revision
 }
 
 // Skip takes the place of Take for a frame that cannot be decoded.
@@ -35,7 +35,7 @@ func (s *Stream) Skip(bad *watch.BadFrame) {
 	s.skip(bad, !bad.InList || s.listDone || !s.fromBeginning)
 }
 
-// skipIfFailed skips a frame that was not taken, unless the error asks for a new stream.
+// skipIfFailed skips a frame that could not be applied, unless the error requires a new stream.
 func (s *Stream) skipIfFailed(err error, mayBeEnd bool) error {
 	if err == nil || errors.Is(err, ErrStartOver) {
 		return err
@@ -61,7 +61,7 @@ func (s *Stream) skip(why error, mayBeEnd bool) {
 	}
 }
 
-// mustRelist reports whether it is time to ask for the whole list again.
+// mustRelist reports whether it is time to request the full list of grants again.
 func (r *Receiver) mustRelist() bool {
 	now := r.ledger.clock.Boot()
 	s := &r.skipped

@@ -11,10 +11,10 @@ const (
 	sudoUnsafe                     // sudo cannot enforce grants; this stops only sudo, and must be the last constant
 )
 
-// stopReasons is the set of reasons that hold now, each with its cause.
+// stopReasons holds an error for each stopReason that applies now, and nil for the others.
 type stopReasons [sudoUnsafe + 1]error
 
-// setStop sets the cause of a reason, or clears it with nil. It returns the previous cause.
+// setStop stores the error for a stopReason, or clears it if cause is nil. It returns the previous error.
 func (l *Ledger) setStop(reason stopReason, cause error) (before error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

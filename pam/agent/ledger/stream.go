@@ -16,15 +16,16 @@ import (
 type Receiver struct {
 	ledger  *Ledger
 	reports Reports
-	// beforeRestore is called before the epoch of a verified restore is saved, with the epoch before it.
+	// beforeRestore is called for a verified restore from backup, before the new epoch is saved. Its second argument is
+	// the previous epoch.
 	beforeRestore func(restore statement.Restore, known uint64)
 	throttle      *clock.Throttle // limits log lines, because a broker controls how often it causes them
 
-	reachedIndex     uint64        // the newest log index that a broker of the present policy named here
+	reachedIndex     uint64        // the highest log index received from a broker that is in the current policy
 	savedIndex       uint64        // the reachedIndex that this receiver last saved
-	contactSavedAt   time.Duration // boottime; 0 before the first
+	contactSavedAt   time.Duration // boottime at which the last contact was saved; 0 if it never was
 	auditLogProvedAt time.Duration // boottime at which new events of the audit log were last proved
-	restoreProved    bool          // it was proved that the audit log continues the restored one
+	restoreProved    bool          // this host has verified that the current audit log extends the restored audit log
 	announced        *announced    // nil if no revision is announced
 	skipped          skipped
 
@@ -60,7 +61,7 @@ type Stream struct {
 	listed        map[broker.Stem]bool
 	epochShown    bool // the broker has shown the restore that this host knows, or a later one that was accepted
 	skippedAny    bool // this host skipped a frame
-	mayLackEnd    bool // that frame may have ended a grant, and the list would not show it
+	mayLackEnd    bool // a skipped frame may have ended a grant in a way that the list of grants would not show
 }
 
 // NewStream begins a stream. auditLog must read from the same broker.
@@ -77,8 +78,8 @@ func (r *Receiver) NewStream(fromBeginning bool, auditLog audit.Source) *Stream 
 // HasList reports whether the broker has sent all that it had when the stream began.
 func (s *Stream) HasList() bool { return s.listDone }
 
-// Reasons to leave a stream. After ErrStartOver the next one begins from the beginning; after the others it goes to
-// another broker.
+// Errors that end a stream. After ErrStartOver, the next stream requests the full list of grants. After the other
+// errors, the host connects to another broker.
 var (
 	ErrStartOver = errors.New("requesting the full list of grants from the broker again")
 	ErrOldEpoch  = errors.New("the broker still uses the audit log from before a restore; on that broker, run " +
@@ -105,7 +106,7 @@ func (s *Stream) take(frame watch.Frame) error {
 	}
 
 	if frame.Index == nil && (frame.Policy != nil || frame.Dossier != nil) {
-		s.fromBeginning = true // the broker did not know our position
+		s.fromBeginning = true // the broker could not resume from our position, and sends everything again
 	}
 
 	// A broker that missed a restore could serve grants that the restore cancelled, so it must show the restore first.
@@ -125,7 +126,7 @@ func (s *Stream) take(frame watch.Frame) error {
 		err := r.takeRestore(*frame.Restore)
 		s.epochShown = err == nil
 		return err
-	case frame.CopyAt.IsValid(): // it only informs operators
+	case frame.CopyAt.IsValid(): // nothing to apply; this frame is only information for operators
 	case frame.Blocks != nil:
 		r.takeBlocks(*frame.Blocks)
 	case frame.Removal != nil:

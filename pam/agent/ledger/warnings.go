@@ -179,7 +179,7 @@ func (l *Ledger) diskFindings() []finding.Finding {
 	case errors.Is(err, storage.ErrNewEnrolment):
 		f = finding.New(finding.DiskUnwritable, dir, err.Error(), "systemctl restart pim-hostd")
 	default:
-		for errors.Unwrap(err) != nil { // without the name of a temporary file, which changes with every attempt
+		for errors.Unwrap(err) != nil { // unwrap the error to drop the temporary file's name, which changes with every attempt
 			err = errors.Unwrap(err)
 		}
 		f = finding.New(finding.DiskUnwritable, dir, "cannot write to its state directory ("+err.Error()+")"+effect,

@@ -18,7 +18,7 @@ import (
 var partNames = map[finding.Part]string{finding.Logins: "certificate login", finding.Sudo: "sudo", finding.SudoRules: "sudo",
 	finding.Groups: "group membership by grant"}
 
-// Findings is this host's findings, and what they withhold. It is never changed once NewFindings has made it.
+// Findings holds this host's findings, and the kinds of access that they block. It is immutable after NewFindings.
 type Findings struct {
 	All      []finding.Finding
 	Withheld map[finding.Part]error // why each kind of access is blocked
@@ -27,7 +27,7 @@ type Findings struct {
 	Past error
 }
 
-// NewFindings computes which parts of grants some findings withhold.
+// NewFindings computes which kinds of access the findings block.
 func NewFindings(findings []finding.Finding) Findings {
 	f := Findings{All: findings, Withheld: map[finding.Part]error{}}
 	for _, h := range findings {
@@ -57,7 +57,7 @@ func (l *Ledger) SetFindings(now Findings) (before Findings) {
 	return before
 }
 
-// Parts lists what is withheld, sorted.
+// Parts returns the sorted names of the kinds of access that are blocked.
 func (f Findings) Parts() []string {
 	var parts []string
 	for part := range f.Withheld {
@@ -99,7 +99,7 @@ func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 
 func allowsAll(g broker.Grant) bool { return slices.ContainsFunc(g.Sudo, policy.IsFullRoot) }
 
-// FindingError is the reason why a finding withholds something.
+// FindingError is the error for access that is blocked because of a finding.
 type FindingError struct{ Finding finding.Finding }
 
 func (e FindingError) Error() string { return e.Finding.What + " (see pim-hostd doctor)" }
@@ -120,7 +120,7 @@ func withholdsAccount(f finding.Finding, account statement.Account, g broker.Gra
 	return f.Where == string(account) && f.Kind != finding.Unread && !f.Accepted && f.Withholds.Has(finding.OneAccount) && !allowsAll(g)
 }
 
-// WithholdsAccountOf reports whether the finding withholds an account that a part of a grant gives.
+// WithholdsAccountOf reports whether a finding blocks an account that the grant needs for the given kind of access.
 func WithholdsAccountOf(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	account := statement.Account(f.Where)
 	gives := (part == finding.Logins && slices.Contains(g.Accounts, account)) ||

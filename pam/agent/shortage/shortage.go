@@ -35,7 +35,7 @@ type Probe struct {
 	files system.KernelFiles
 }
 
-// Findings says what the machine lacks that a new grant needs.
+// Findings returns a finding for each resource that is too scarce for a new grant.
 func (p *Probe) Findings() (found []finding.Finding) {
 	room := pids.ReadWith(p.files.Read)
 	isExhausted := room.Free == 0 || p.forks.IsExhausted()

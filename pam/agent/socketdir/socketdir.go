@@ -5,8 +5,9 @@
 // the grant's directory (pam/module/socketdir.c). This is a convenience and no barrier between users of one account, so
 // grants open and end whether or not it works.
 //
-// A grant and its extensions share one directory, which never moves, because tmux remembers its real path. Each
-// grant's name is a hard link of one symbolic link to it. So the link count says how many grants still use it.
+// A grant and its extensions share one directory, which never moves, because tmux remembers its real path. One symlink
+// points to that directory, and each grant has a hard link to the symlink. So the link count says how many grants still
+// use the directory.
 //
 // The directories of one user have a common parent, in which the module finds their other screen sessions.
 package socketdir
@@ -24,12 +25,12 @@ import (
 	"pim-ssh/broker"
 )
 
-// Path returns the name by which a grant's sessions know its directory, which has a subdirectory for each uid.
+// Path returns the path that a grant's sessions use for their socket directory, which has a subdirectory for each uid.
 func Path(runDir string, stem broker.Stem) string {
 	return filepath.Join(runDir, "sockets", string(stem))
 }
 
-// Make gives a grant the directory of the grant that it extends, or else a new one.
+// Make creates a grant's socket directory. An extension shares the directory of the grant that it extends.
 func Make(runDir string, g broker.Grant) error {
 	link := Path(runDir, g.Stem)
 	if err := makeSearchableDir(filepath.Dir(link)); err != nil {
@@ -65,7 +66,7 @@ func readSocketLink(link string) (dir string, err error) {
 	return filepath.Join(filepath.Dir(link), name), err
 }
 
-// Remove removes a grant's link, and the directory with its last link.
+// Remove removes a grant's link to its socket directory, and also the directory if no other grant uses it.
 func Remove(runDir string, stem broker.Stem) error {
 	link := Path(runDir, stem)
 	var st unix.Stat_t

@@ -17,8 +17,8 @@ import (
 type device uint32
 
 const (
-	majorVirtual = 4   // consoles, and from minor 64 on serial lines
-	majorPseudo  = 136 // Unix98
+	majorVirtual = 4   // virtual consoles, and serial lines from minor number 64
+	majorPseudo  = 136 // Unix98 pseudo-terminals
 	firstSerial  = 64
 )
 
@@ -80,9 +80,9 @@ func devicesOf(all map[int]system.Stat) []device {
 	return slices.Sorted(maps.Keys(shown))
 }
 
-// belongsTo reports whether the terminal's owner runs one of these processes on it, or is the parent of one: sudo's
-// terminal belongs to sudo's caller. The device number alone proves little: anybody may mount other terminals, with
-// the same numbers as ours, in a namespace of their own.
+// belongsTo reports whether the terminal's owner also owns one of the given processes on that terminal, or its parent.
+// The parent counts because sudo's terminal belongs to sudo's caller. The device number alone proves little, because
+// anyone can mount terminals with the same numbers in their own namespace.
 func (t device) belongsTo(all map[int]system.Stat) bool {
 	path, known := t.path()
 	var info unix.Stat_t

@@ -25,8 +25,8 @@ type Notifier struct {
 // NewNotifier makes a notifier. It writes nothing until Run is called.
 func NewNotifier(log *slog.Logger) *Notifier { return &Notifier{log, make(chan notice, maxNotices)} }
 
-// Notify queues a line for the terminals of those who work in some cgroups; Run writes it. It never waits for a
-// terminal.
+// Notify queues a line for the terminals of the processes in the given cgroups. Run writes it later, so Notify never
+// waits for a terminal.
 func (n *Notifier) Notify(cgroups []system.Cgroup, line string) {
 	select {
 	case n.notices <- notice{cgroups, line}:
@@ -35,7 +35,7 @@ func (n *Notifier) Notify(cgroups []system.Cgroup, line string) {
 	}
 }
 
-// Run writes the lines until ctx ends.
+// Run writes the queued lines to their terminals until ctx ends.
 func (n *Notifier) Run(ctx context.Context) {
 	for {
 		select {
@@ -47,7 +47,7 @@ func (n *Notifier) Run(ctx context.Context) {
 	}
 }
 
-// write writes a line on the terminals of those who work in some cgroups.
+// write writes a line to the terminals of the processes in the given cgroups.
 func (n *Notifier) write(cgroups []system.Cgroup, line string) {
 	all := system.ProcessesIn(cgroups...)
 	for _, d := range devicesOf(all) {

@@ -17,29 +17,33 @@ import (
 
 // Finding is one thing that is wrong with a host. Its JSON is that of `pim-hostd doctor -o json`.
 type Finding struct {
-	ID    ID     `json:"id"`
-	Where string `json:"where"` // the file, program or account concerned; host.yaml names it, so never reword it
-	// Describes the problem; never reword it for an acceptable finding, because brokers compare the text.
+	ID ID `json:"id"`
+	// The file, program or account concerned; never reword this text, because host.yaml accepts findings by it.
+	Where string `json:"where"`
+	// What describes the problem. Never reword it if host.yaml can accept the finding, because brokers compare the
+	// text.
 	What      string `json:"what"`
-	Next      string `json:"next"` // tells the user what to do about it
+	Next      string `json:"next"` // tells the user how to fix the problem
 	Kind      Kind   `json:"kind,omitzero"`
-	Withholds Parts  `json:"withholds,omitzero"` // what the agent refuses because of it
+	Withholds Parts  `json:"withholds,omitzero"` // the kinds of access that the agent refuses because of this finding
 	Accepted  bool   `json:"accepted,omitzero"`  // root has accepted the finding in host.yaml
 
-	Fails   Parts             `json:"fails,omitzero"`   // what sshd or sudo refuses although the agent allows it
-	Account statement.Account `json:"account,omitzero"` // if set, logins fail, or lack a recording, only as this account
+	// The kinds of access that sshd or sudo refuses, although the agent allows them.
+	Fails   Parts             `json:"fails,omitzero"`
+	Account statement.Account `json:"account,omitzero"` // if set, only logins to this account fail or go unrecorded
 }
 
-// OwnAccounts is the Account of a finding that breaks only logins to users' own accounts.
+// OwnAccounts is the value of Finding.Account if only logins to users' personal accounts are affected.
 const OwnAccounts statement.Account = "own.accounts"
 
-// MadeAccounts is the Where of an OwnAccountsClosed finding that affects only accounts that the host creates.
+// MadeAccounts is the value of Finding.Where if an OwnAccountsClosed finding affects only accounts that the host
+// creates.
 const MadeAccounts = "made accounts"
 
 // Kind says what a finding means for grants.
 type Kind string
 
-// The closed set of kinds.
+// These are all the kinds of finding.
 const (
 	// Written means that a file that enforce wrote was changed. The agent restores it, and blocks access only if that
 	// fails.
@@ -56,31 +60,32 @@ const (
 	Unread Kind = "unread"
 	// Unfit: the host cannot do its work, or needs a repair. Nobody gains a privilege.
 	Unfit Kind = "unfit"
-	// Connection: like Unfit, but brokers notice it themselves.
+	// Connection is like Unfit, but for a problem that the brokers notice themselves.
 	Connection Kind = "connection"
-	// Warning: the host cannot tell whether it gives anyone access. Only `pim-hostd doctor` looks for it, and still succeeds.
+	// Warning means that the host cannot tell whether the problem gives anyone access. Only `pim-hostd doctor` checks
+	// for such problems, and they do not make it fail.
 	Warning Kind = "warning"
 )
 
 // Part is one kind of access that a grant gives.
 type Part string
 
-// The closed set of parts.
+// These are all the kinds of access that a finding can block.
 const (
 	Logins     Part = "logins"     // logins by certificate
-	Sudo       Part = "sudo"       // sudo under grants that do not allow everything as root; PAM refuses it
-	SudoRules  Part = "sudo_rules" // sudo under all grants; their rules are removed, because sudo does not ask PAM
+	Sudo       Part = "sudo"       // sudo under grants that do not give full root; blocked through PAM
+	SudoRules  Part = "sudo_rules" // sudo under all grants; blocked by removing their sudo rules, because sudo is not asking PAM
 	Groups     Part = "groups"     // Unix groups
-	OneAccount Part = "account"    // logins and sudo as the account in Where
+	OneAccount Part = "account"    // logins and sudo as the account in Finding.Where
 
 	RecordedLogins Part = "recorded_logins" // logins under roles with record: required
-	RecordedSudo   Part = "recorded_sudo"   // sudo under such roles
+	RecordedSudo   Part = "recorded_sudo"   // sudo under roles with "record: required"
 )
 
 // Parts is a set of parts. It is a string with spaces between them, so that findings can be compared with ==.
 type Parts string
 
-// EveryPart is the Fails of a finding under which no new grant works.
+// EveryPart is the value of Finding.Fails for a problem that breaks every new grant.
 const EveryPart = Parts(Logins + " " + Sudo + " " + Groups)
 
 // All returns the parts of the set.
@@ -101,8 +106,8 @@ func (f Finding) SpoilsRecording(part Part, accounts ...statement.Account) bool 
 	return f.Withholds.Has(part) && (f.Account == "" || slices.Contains(accounts, f.Account))
 }
 
-// IsWayPast reports whether somebody may get privileges without a grant, and root has not accepted that. A kind that
-// this version does not know counts as such.
+// IsWayPast reports whether the finding is a bypass, which may give privileges without a grant, and root has not
+// accepted it. A Kind that this version does not know counts as a bypass.
 func (f Finding) IsWayPast() bool {
 	return !f.Accepted && !slices.Contains([]Kind{Mended, Unread, Unfit, Connection, Warning}, f.Kind)
 }
@@ -113,17 +118,18 @@ func (f Finding) IsRepairable() bool { return f.Kind == Written || f.Kind == Men
 // Name returns "ID WHERE", by which host.yaml accepts a finding.
 func (f Finding) Name() string { return string(f.ID) + " " + f.Where }
 
-// FromSomeAddresses is the Where of BreakglassSSHD if sshd admits custodians, but not from everywhere.
+// FromSomeAddresses is the value of Finding.Where for BreakglassSSHD if sshd admits custodians only from some
+// addresses.
 const FromSomeAddresses = "sshd from some addresses"
 
-// IsAcceptable reports whether host.yaml can accept the finding: an OtherWay, or something that an administrator may
-// intend and the host cannot know.
+// IsAcceptable reports whether host.yaml can accept the finding. That is true for the kind OtherWay, and for conditions
+// that an administrator may have intended.
 func (f Finding) IsAcceptable() bool {
 	return f.Kind == OtherWay || f.Kind == Warning || f.ID == ConsoleClosed || f.ID == SSHDPort || f.ID == UserServices ||
 		f.ID == AddressStale || f.ID == SSHDSpecialFile || (f.ID == BreakglassSSHD && f.Where == FromSomeAddresses)
 }
 
-// Distinct keeps the first finding of each Name. It modifies found.
+// Distinct removes findings with duplicate names, keeping the first of each. It modifies the slice.
 func Distinct(found []Finding) []Finding {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(found, func(f Finding) bool {

@@ -3,7 +3,7 @@ package finding
 // ID names what was found. Scripts and host.yaml rely on ids, so they never change.
 type ID string
 
-// The ids. FINDINGS in pim-hostd(8) says what each means.
+// The finding IDs. The FINDINGS section of pim-hostd(8) explains each.
 const (
 	AccountNotGoverned    ID = "account_not_governed"
 	AccountUnusable       ID = "account_unusable"

@@ -14,7 +14,7 @@ const (
 	AboutSkippedLine    Subject = "skipped line"    // a line of sudoers that sudo skips
 )
 
-// New returns a finding with the Kind and Withholds of its id.
+// New returns a finding whose Kind and Withholds fields are derived from its ID.
 func New(id ID, where, what, next string) Finding { return NewAbout("", id, where, what, next) }
 
 // NewAbout is New for an id whose meaning depends on its subject.
@@ -23,7 +23,7 @@ func NewAbout(about Subject, id ID, where, what, next string) Finding {
 	return Finding{ID: id, Where: where, What: what, Next: next, Kind: kind, Withholds: Parts(withholds)}
 }
 
-// meaning returns the kind of a finding, and the parts that it withholds, with spaces between them.
+// meaning returns the kind of a finding, and a space-separated list of the kinds of access that it blocks.
 func meaning(id ID, about Subject) (Kind, Part) {
 	switch id {
 	case ConsoleMode, FileChanged, FileGone, PAMMovesSessions, SchedulerOpen:
@@ -58,7 +58,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Widens, Sudo
 	case SudoWithoutPAM:
 		if about == "pam_session" {
-			return OtherWay, "" // a run is in its grant's unit, but brokers get no report of it
+			return OtherWay, "" // sudo still runs in its grant's unit, but the run is not reported to the brokers
 		}
 		return Widens, SudoRules
 
@@ -94,7 +94,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Unread, Logins
 	case SudoersRefused:
 		if about == AboutSkippedLine {
-			return Unread, "" // the other lines are checked, or Unreadable says that they are not
+			return Unread, "" // the other sudoers lines are still checked, or else get an Unreadable finding
 		}
 		return Unread, Sudo + " " + SudoRules
 	case Unreadable:
@@ -118,7 +118,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		if about == AboutRoot {
 			return Unfit, "" // root can have systemd start anything anyway
 		}
-		return Unfit, OneAccount // what a session asks the user manager to start would outlive the window
+		return Unfit, OneAccount // processes started through the systemd user manager would outlive the grant
 	case AccountUnusable, AddressStale, AgentBehind, AgentNotEnabled, BlockForgotten, BlockNotLifted, BlockedKeysLost,
 		BlockedKeysRepaired, BlockedKeysUnwritten, BreakglassDrillFailed, BreakglassProgram,
 		BreakglassSSHD, BreakglassSudo, ClockSkew, ClockUnsynchronised, ConsoleClosed, DiskFull, DiskHung, DiskUnwritable,

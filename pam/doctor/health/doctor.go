@@ -10,18 +10,19 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// restWatch runs Checks.Rest.
+// restWatch schedules the general health checks (Checks.Rest), which cover everything except bypasses.
 type restWatch struct {
 	m           *Monitor
 	mode        statement.Mode    // the host's mode at the last check; "" before the first
 	found       []finding.Finding // the findings of the last check
-	fingerprint string            // taken just before the last check
+	fingerprint string            // the host's fingerprint just before the last check
 	checkedAt   time.Duration     // boottime when the last check ended
 	nextCheckAt time.Duration     // boottime when the next check is due if nothing changes
 }
 
-// poll runs the checks when they are due, or when the mode or a file has changed. A changed file triggers them at once
-// if there are findings that it may have fixed, and otherwise no sooner than retryPause after the last check.
+// poll runs the checks when they are due, or when the host's mode or a file has changed. After a file change they run
+// at once if there are findings, because the change may be a fix. Otherwise they wait until retryPause after the last
+// check.
 func (w *restWatch) poll(ctx context.Context) time.Duration {
 	m := w.m
 	mode := w.m.mode()

@@ -27,8 +27,8 @@ type effect struct {
 	Unrecorded []statement.RoleName // the roles whose sessions may go unrecorded, sorted
 }
 
-// maxHarmlessSkew is how many seconds the clocks of host and broker may differ without a finding. It is a sixth of how
-// far ahead a signed message may be dated.
+// maxHarmlessSkew is how many seconds the clocks of host and broker may differ without a finding. It is a sixth of the
+// skew that signed messages tolerate.
 const maxHarmlessSkew statement.Seconds = 10
 
 // effectsOf returns the effect of each finding, and adds a finding for every other reason why a grant issued now would
@@ -124,7 +124,7 @@ func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
 	return samples
 }
 
-// partsOf lists what a grant gives.
+// partsOf lists the kinds of access that a grant gives.
 func partsOf(g broker.Grant) []finding.Part {
 	var parts []finding.Part
 	if len(g.Logins()) > 0 {
@@ -139,7 +139,7 @@ func partsOf(g broker.Grant) []finding.Part {
 	return parts
 }
 
-// fails reports whether a part of a grant fails because of the finding, although the agent allows it.
+// fails reports whether the finding breaks one kind of access for a grant, even though the agent allows that access.
 func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	return f.Fails.Has(part) && (f.Where != finding.MadeAccounts || g.OwnAccount == policy.OwnAccountCreate) &&
 		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
@@ -148,7 +148,8 @@ func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
 // recordedParts maps a kind of access to the part that a finding withholds when that access cannot be recorded.
 var recordedParts = map[finding.Part]finding.Part{finding.Logins: finding.RecordedLogins, finding.Sudo: finding.RecordedSudo}
 
-// lacksRecording reports whether the agent refuses a part of a grant because the finding spoils its recording.
+// lacksRecording reports whether the agent refuses one kind of access for a grant, because recording is required and
+// the finding prevents it.
 func lacksRecording(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	return g.Record == policy.RecordRequired && f.SpoilsRecording(recordedParts[part], g.Logins()...)
 }

@@ -18,7 +18,8 @@ func (m *Monitor) watchInputs(ctx context.Context) {
 	}
 }
 
-// compareInputs changes the fingerprint, and so starts all checks, unless their inputs are known to be unchanged.
+// compareInputs hashes the inputs of the checks. Unless they are known to be unchanged, it triggers all checks by
+// changing the fingerprint.
 func (m *Monitor) compareInputs(ctx context.Context) {
 	if !m.c.Agent.IsEnforcing() {
 		return

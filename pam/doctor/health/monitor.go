@@ -47,7 +47,7 @@ type Checks struct {
 	Access func(ctx context.Context) ([]finding.Finding, error)
 	// Rest finds all other problems that keep this host from working.
 	Rest func(ctx context.Context) ([]finding.Finding, error)
-	// Trial finds what enforce would refuse on a host that observes.
+	// Trial finds the reasons why pim-hostd enforce would fail on a host in observe mode.
 	Trial func(ctx context.Context) ([]finding.Finding, error)
 	// Repair restores the files that enforce wrote.
 	Repair func(ctx context.Context) error
@@ -69,7 +69,7 @@ type Config struct {
 // Monitor watches this host's health.
 type Monitor struct {
 	c         Config
-	startedAt time.Duration // boottime
+	startedAt time.Duration // boottime at which the Monitor was created
 	logged    *clock.Throttle
 
 	fingerprintMu sync.Mutex    // one call of Checks.Fingerprint at a time
@@ -77,12 +77,12 @@ type Monitor struct {
 
 	mu         sync.Mutex             // guards the fields below; never held while a check runs
 	accessMode statement.Mode         // the host's mode when Checks.Access last ran, or ""
-	rest       []finding.Finding      // what Checks.Rest found last
+	rest       []finding.Finding      // the latest findings of Checks.Rest
 	restMode   statement.Mode         // the host's mode when Checks.Rest last ran, or ""
 	reaches    []statement.BrokerName // the brokers that Checks.Rest could reach
-	trial      []finding.Finding      // what enforce would refuse
-	tried      bool                   // enforce was tried since the host began to observe
-	inputs     string                 // the last result of Checks.Inputs; "": unknown
+	trial      []finding.Finding      // the reasons why pim-hostd enforce would fail, from the last dry run
+	tried      bool                   // there has been a dry run of enforce since the host entered observe mode
+	inputs     string                 // the last result of Checks.Inputs; "" if unknown
 }
 
 // New makes a Monitor, which checks nothing before Run.
@@ -98,7 +98,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	if m.c.Checks.Access != nil {
 		tasks.Go(func() { m.repeat(ctx, (&accessWatch{m: m}).poll) })
 	}
-	if m.c.Checks.Rest != nil { // runs separately from Access, because unreachable brokers delay it
+	if m.c.Checks.Rest != nil { // Checks.Rest runs separately from Checks.Access, because unreachable brokers slow it down
 		tasks.Go(func() { m.repeat(ctx, (&restWatch{m: m}).poll) })
 	}
 	if m.c.Checks.Inputs != nil {

@@ -20,7 +20,7 @@ import (
 const (
 	repeatAfter    = 24 * time.Hour
 	maxReports     = 10 // the most rate-limited reports per reportPeriod
-	maxModeReports = 30 // the most reports per reportPeriod that the host is enforcing again
+	maxModeReports = 30 // how often per reportPeriod the host may report that it is enforcing again
 	reportPeriod   = time.Hour
 )
 

@@ -39,7 +39,7 @@ func (m *Monitor) State() hoststate.State { return m.stateOf(m.assess()) }
 type assessment struct {
 	mode     statement.Mode
 	checking bool // the doctor has not checked in this mode yet
-	untried  bool // the host observes, and enforce was not tried yet
+	untried  bool // the host is in observe mode, and has had no dry run of enforce yet
 	applying bool // the host enforces, and has not applied the newest revision yet
 	reaches  []statement.BrokerName
 	findings []effect

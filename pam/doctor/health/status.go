@@ -21,8 +21,8 @@ import (
 type Status struct {
 	Revision uint64            `json:"revision"`         // the current policy revision
 	Heard    statement.Time    `json:"heard,omitzero"`   // the last contact with a broker, or 0 if there was none
-	Skew     statement.Seconds `json:"skew"`             // how far this clock is ahead of that broker's
-	Granting bool              `json:"granting"`         // whether anything may start here at all
+	Skew     statement.Seconds `json:"skew"`             // how far this host's clock was ahead of the broker's at the last contact
+	Granting bool              `json:"granting"`         // whether any grant may start a session on this host
 	Why      string            `json:"why"`              // why Granting is false, truncated to maxWhy bytes
 	Removed  bool              `json:"removed,omitzero"` // the host was removed from the deployment for good
 	Forked   bool              `json:"forked,omitzero"`  // the policy has a fork that root has not resolved

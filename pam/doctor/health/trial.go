@@ -13,14 +13,15 @@ import (
 // they enrol.
 const trialPause = 10 * time.Second
 
-// trialWatch tries enforce on a host that observes. The zero value is for a host that has just begun to observe.
+// trialWatch schedules dry runs of enforce on a host in observe mode. The zero value is for a host that has just
+// entered that mode.
 type trialWatch struct {
-	fingerprint string        // taken just before the last trial
+	fingerprint string        // the host's fingerprint just before the last dry run
 	notBefore   time.Duration // boottime before which no trial runs; 0 before the first poll
 	nextTrial   time.Duration // boottime when the next trial is due if nothing changes
 }
 
-// poll runs a trial when the host has changed, and every few minutes.
+// poll starts a dry run of enforce when the host has changed, and every few minutes.
 func (w *trialWatch) poll(ctx context.Context, m *Monitor) {
 	now := m.c.Clock.Boot()
 	if w.notBefore == 0 {
@@ -50,7 +51,7 @@ func (w *trialWatch) poll(ctx context.Context, m *Monitor) {
 	m.c.Changed.Set()
 }
 
-// forget drops the last trial, because the host enforces.
+// forget discards the result of the last dry run, because the host now enforces.
 func (w *trialWatch) forget(m *Monitor) {
 	*w = trialWatch{}
 	m.setTrial(nil, false)

@@ -16,7 +16,7 @@ import (
 // restores the files that enforce wrote, and passes the remaining findings to the agent.
 type accessWatch struct {
 	m           *Monitor
-	fingerprint string        // taken just before the last check
+	fingerprint string        // the host's fingerprint just before the last check
 	nextCheckAt time.Duration // boottime when the next check is due if nothing changes
 	hurried     bool          // the last check scheduled an immediate retry
 	trial       trialWatch
@@ -83,8 +83,8 @@ func (w *accessWatch) scheduleCheck(now time.Duration, found []finding.Finding, 
 
 func isUnread(f finding.Finding) bool { return f.Kind == finding.Unread }
 
-// stillCounted returns the earlier findings that withheld a part of grants and that this check does not mention,
-// because it could not read the files they were about.
+// stillCounted returns the earlier findings that must keep blocking access, because the latest check could not read the
+// files that they concern.
 func stillCounted(before, now []finding.Finding) []finding.Finding {
 	return slices.DeleteFunc(slices.Clone(before), func(old finding.Finding) bool {
 		hidden := func(f finding.Finding) bool {
@@ -96,8 +96,8 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 	})
 }
 
-// findAndRepair runs the access checks, repairs what enforce can repair, and returns only the remaining findings,
-// because a new version of this program may simply expect different files than the old one wrote. Each repair is tried
+// findAndRepair runs the access checks, repairs what enforce can repair, and returns the remaining findings. Repaired
+// findings are left out, because a new version of this program may simply expect different files. Each repair is tried
 // once. If the host changed during a check that found something, the check is repeated once, because some findings may
 // be stale.
 func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
@@ -157,8 +157,8 @@ func (m *Monitor) logNew(found []finding.Finding) {
 
 // AcceptedPrivileges returns those findings that root accepts, as standing privileges.
 //
-// Brokers of every release keep a hash of each item and raise an alert for one that is new. So the What of a finding
-// that host.yaml can accept must not be reworded, and neither must the format here.
+// Brokers of every release keep a hash of each item, and raise an alert for a new hash. So never change the format
+// here, or the What text of a finding that host.yaml can accept.
 func AcceptedPrivileges(findings []finding.Finding) []hostprivileges.Privilege {
 	var items []hostprivileges.Privilege
 	for _, f := range findings {

@@ -15,8 +15,8 @@ type Host struct {
 	OtherAccounts []statement.Account // the local accounts that are not grant-only
 }
 
-// ReadConfigs reads the configuration of every sshd. It returns those that must also be asked with sshd -T: the
-// ones that read our drop-in.
+// ReadConfigs reads the configuration of every sshd. It returns the servers that include our drop-in, which must also
+// be checked with sshd -T.
 func (h Host) ReadConfigs(servers sshd.Found) (worth []sshd.Server, found []finding.Finding) {
 	for _, other := range servers.Others {
 		found = append(found, finding.New(finding.SSHDOfAnotherMake, other.Name,

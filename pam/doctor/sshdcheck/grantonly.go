@@ -109,7 +109,7 @@ func (h Host) verifyFirst(config string, all sshd.Config) []finding.Finding {
 		case cares && d.Match != "" && !sshd.SameValue(d.Value, want):
 			what := fmt.Sprintf("%s: %s %s, in Match %s, is read before %s and overrules it",
 				d.Where(), d.Keyword, d.Value, d.Match, configfiles.SSHDDropIn)
-			where := d.File + " Match " + d.Match + " " + d.Keyword // no line number, so that host.yaml can accept it
+			where := d.File + " Match " + d.Match + " " + d.Keyword // omit the line number, so that host.yaml can accept the finding
 			found = append(found, finding.NewAbout(aboutKeyword(d.Keyword), finding.SSHDMatchBeforeOurs, where, what,
 				"remove the line from "+d.File+", or move that Match block after "+configfiles.SSHDDropIn))
 		}

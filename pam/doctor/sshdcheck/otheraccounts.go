@@ -27,7 +27,8 @@ func (h Host) verifyCA(all sshd.Config) []finding.Finding {
 	return found
 }
 
-// verifyOthers checks the other accounts, for a local connection and for those that a Match depends on.
+// verifyOthers checks sshd's settings for the accounts that need no grant. It tests a local connection, and each kind
+// of connection that a Match block distinguishes.
 func (h Host) verifyOthers(ctx context.Context, s sshd.Server, others []statement.Account, from []sshd.Connection) []finding.Finding {
 	var found []finding.Finding
 	// If there are grant-only accounts, verifyGrantOnly has already checked that sshd uses PAM.

@@ -21,7 +21,7 @@ type List[T any] struct {
 	Path       string
 	Search     string
 	Filters    []Filter
-	Total      int // before searching and filtering
+	Total      int // the number of rows before searching and filtering
 	IsNarrowed bool
 	Pager      Pager
 }
@@ -32,7 +32,7 @@ type Facet[T any] struct {
 	Of          func(T) string
 }
 
-// Filter is a facet with the values that the rows have.
+// Filter is a Facet as the page shows it, with the values that the user can choose from.
 type Filter struct {
 	Name, Label, Chosen string
 	Options             []string
@@ -88,8 +88,8 @@ func SkipOf(query url.Values) int {
 	return int(skip)
 }
 
-// NewPager returns the Pager for a page that has shown items, starting at offset skip, out of all. Pass 0 for size if
-// pages differ in size.
+// NewPager returns the Pager for one page of a list. Its integer arguments are the page's offset, the number of items
+// on it, the page size and the total number of items. Pass a size of 0 if pages differ in size.
 func NewPager(path string, query url.Values, skip, shown, size, all int) Pager {
 	link := func(skip int) string {
 		query.Set("skip", strconv.Itoa(max(skip, 0)))

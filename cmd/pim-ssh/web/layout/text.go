@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// functions are what templates format text with.
+// functions are the formatting functions that templates can call.
 var functions = template.FuncMap{
 	"text":       text,
 	"brief":      func(columns int, v any) string { return term.Brief(fmt.Sprint(v), columns) },
@@ -30,7 +30,7 @@ func text(v any) string { return term.Escape(fmt.Sprint(v)) }
 // unverifiedMark is a button that opens the explanation in layout.html. A tooltip would not work on a phone.
 const unverifiedMark = `<button type="button" class="mark" popovertarget="about-unverified">unverified</button>`
 
-// timeElement shows UTC until common.js has made it local.
+// timeElement returns an HTML time element in UTC. common.js converts it to local time.
 func timeElement(t time.Time) template.HTML {
 	return template.HTML(fmt.Sprintf(`<time datetime="%[1]s" title="%[1]s">%s</time>`, t.UTC().Format(time.RFC3339),
 		t.UTC().Format("2006-01-02 15:04 MST")))

@@ -67,14 +67,14 @@ type Page struct {
 	Notes      []string // warnings, above the body
 	Body       template.HTML
 	Status     string   // footer text, such as when the data was read
-	Styles     []string // further style sheets, under Root
-	Scripts    []string // under Root
+	Styles     []string // additional style sheets, relative to Root
+	Scripts    []string // script URLs, relative to Root
 }
 
 // Tab is one link of the navigation.
 type Tab struct {
-	Name, Link string // Link is under Root
-	Count      int    // 0 shows nothing
+	Name, Link string // Link is relative to Page.Root
+	Count      int    // the number shown on the tab; hidden if 0
 	Current    bool
 }
 
@@ -85,7 +85,7 @@ type Problem struct{ Text, Hint string }
 func Write(w http.ResponseWriter, status int, p Page) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_ = pages().ExecuteTemplate(w, "layout", p) // it fails only when the browser has gone
+	_ = pages().ExecuteTemplate(w, "layout", p) // writing fails only if the browser has disconnected
 }
 
 // Assets serves the static files that every page needs. It joins the style sheets to save a request, since responses

@@ -34,8 +34,8 @@ const (
 
 var errUnreadable = errors.New("the browser or password manager returned data that cannot be read")
 
-// parseCredential returns the key and ID in the attestation object of a new passkey. Nothing in that is signed, so only
-// the trial signature shows that the key works.
+// parseCredential returns the key and ID in the attestation object of a new passkey. The object is not signed, so only
+// the later trial signature shows that the key works.
 //
 // The browser's getPublicKey would spare us the CBOR, but several password managers omit or break that function.
 func parseCredential(attestation []byte, page policy.Page) (key statement.Key, id []byte, err error) {

@@ -15,7 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/requests"
 )
 
-// answerTicket returns a purpose that binds a ticket to the request ID in the URL.
+// answerTicket returns the encryption purpose for a decision's ticket, which makes the ticket valid only for the
+// request ID in the URL.
 func answerTicket(r *http.Request) purpose[ticket] {
 	return purpose[ticket]("answer " + r.PathValue("id"))
 }
@@ -75,7 +76,8 @@ func draftApproval(c *cli.Connection, r client.Request, reason, code string) (cl
 	}
 	if role.Factors.Approve == policy.TOTP {
 		approval.Code = strings.ToLower(strings.ReplaceAll(code, " ", ""))
-		if approval.Code == "" && role.Factors.Fresh == 0 { // otherwise brokers know whether the last code is still enough
+		// If Fresh is set, the brokers decide whether the last TOTP code is recent enough.
+		if approval.Code == "" && role.Factors.Fresh == 0 {
 			return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s requires a TOTP code from your authenticator app", r.Role)
 		}
 	}

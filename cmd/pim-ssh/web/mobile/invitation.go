@@ -74,7 +74,8 @@ func (is *invitations) remove(i *invitation) bool {
 	return waits
 }
 
-// invite answers pim-ssh passkey add: with the headers at once, and with the passkey when a phone has made it.
+// invite handles the request of pim-ssh passkey add. It sends the response headers at once, and the passkey when a
+// phone has created it.
 func (s *server) invite(w http.ResponseWriter, r *http.Request) {
 	person, err := s.inviter(r)
 	if err != nil {

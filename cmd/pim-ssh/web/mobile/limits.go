@@ -21,11 +21,11 @@ const (
 	maxHeader = 8 << 10 // bytes; net/http reads 4 KiB more
 	maxBody   = 16 << 10
 
-	maxConnections       = 512 // unauthenticated ones must fit into half of the systemd unit's memory
-	maxSourceConnections = 32  // so that one address cannot take them all
+	maxConnections       = 512 // unauthenticated connections must fit into half of the systemd unit's memory
+	maxSourceConnections = 32  // keeps one address from using up all connections
 
 	sourceBurst  = 200  // requests that one address may send in a burst
-	sourceRefill = 10   // requests per second after that
+	sourceRefill = 10   // requests per second that one address may send after its burst
 	signInWeight = 10   // a login counts as this many requests, since it is checked against every passkey
 	maxSources   = 8192 // sources to track; beyond that, all counts are reset to bound memory
 
@@ -44,8 +44,9 @@ type rates struct {
 	buckets map[netip.Prefix]*rate.Limiter
 }
 
-// allow counts a request. A refused one is not counted or remembered, so one address cannot use up its network's
-// allowance. When there are too many sources to remember, all of them start again.
+// allow reports whether a request is within the rate limits, and counts it if so. Refused requests are not counted or
+// remembered, so one address cannot use up its network's allowance. If there are too many sources to track, all counts
+// are reset.
 func (r *rates) allow(remote string, now time.Time, weight int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +78,7 @@ type connections struct {
 	releases sync.Map                          // for each open net.Conn, the []func() that release its slots
 }
 
-// track is an http.Server's ConnState.
+// track counts connections as they open and close. It is the http.Server.ConnState hook.
 func (c *connections) track(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
@@ -109,7 +110,7 @@ func releaseAll(releases []func()) {
 // turns is a counting semaphore.
 type turns chan struct{}
 
-// take waits for a turn.
+// take waits for a free slot in the semaphore.
 func (t turns) take(ctx context.Context) (release func(), err error) {
 	select {
 	case t <- struct{}{}:

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// listPage renders a list of requests or grants. If there are no rows and no notes, it shows the message in empty.
+// listPage renders a list of requests or grants. If there are no rows and no notes, it shows the "empty" argument as a
+// message.
 func listPage(r *http.Request, title, empty string, all []requestview.Summary, notes []string) (layout.Page, error) {
 	if len(all)+len(notes) > 0 {
 		empty = ""

@@ -134,7 +134,7 @@ func (s *server) refuse(w http.ResponseWriter, err error) {
 	writeReply(w, status, reply{Message: message})
 }
 
-// explain returns the status and the words for an error. It leaves out hints, which are for a terminal.
+// explain returns the HTTP status and the message for an error. It leaves out hints, which are meant for a terminal.
 func (s *server) explain(err error) (status int, message string) {
 	if broker.KindOf(err) == "" {
 		s.log.Error("cannot handle a request", "error", err)
@@ -147,7 +147,7 @@ func (s *server) explain(err error) (status int, message string) {
 func writeReply(w http.ResponseWriter, status int, answer reply) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.MarshalWrite(w, answer) // fails only when the browser has left
+	_ = json.MarshalWrite(w, answer) // writing fails only if the browser has disconnected
 }
 
 // field decodes a base64 form field. It ignores errors, because the code that parses the bytes rejects truncated data.

@@ -48,7 +48,7 @@ var (
 		"the stewards have signed the change")
 )
 
-// ask returns the reply that has the browser sign a draft.
+// ask returns the reply that tells the browser to sign a draft message with a passkey.
 func (s *server) ask(p purpose[ticket], person statement.Person, d client.Draft) (reply, error) {
 	sealed, err := p.seal(s.sealer, ticket{person, d, s.env.Clock()})
 	return reply{Challenge: d.Challenge(), Ticket: sealed}, err
@@ -111,7 +111,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 // whoTapped returns the user whose passkey made the signature. Every signature that matches no listed passkey gets the
 // same error. The user from the cookie is checked first, without queueing behind unauthenticated clients.
 func (s *server) whoTapped(r *http.Request, t ticket, tap client.Tap) (statement.Person, error) {
-	_ = s.chain.update(r.Context()) // if the brokers are down, resume reports that
+	_ = s.chain.update(r.Context()) // if the brokers are down, s.resume reports the error later
 	if t.Person != "" && s.chain.client(t.Person).StartSession(t.Draft, tap) == nil {
 		return t.Person, nil
 	}

@@ -16,7 +16,7 @@ var files embed.FS
 
 var views = layout.Parse(files, "views.html")
 
-// A drawer reads what a view shows, and returns its title, body and notes.
+// A drawer loads the data for a view, and returns the page's title, body and notes.
 type drawer func(*http.Request, *cli.Connection) (layout.Page, error)
 
 // view serves a page that requires a login. Anonymous clients get the same login page for every URL.
