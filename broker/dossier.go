@@ -8,7 +8,7 @@ type EndedHow string
 // The ways in which a request or grant can end early. Prove treats any other value as an end too.
 const (
 	EndedByReturn   EndedHow = "return"   // the holder gave the grant back
-	EndedByRevoke   EndedHow = "revoke"   // somebody else or a new policy ended it, or the grant that it extends
+	EndedByRevoke   EndedHow = "revoke"   // another user or a new policy ended this grant, or the grant that this one extends
 	EndedByWithdraw EndedHow = "withdraw" // the requester took the request back
 	EndedByRestore  EndedHow = "restore"  // the request was pending when the brokers were restored from a backup
 )
@@ -26,7 +26,7 @@ type Dossier struct {
 	Request      statement.Proof   `json:"request"`
 	Decisions    []statement.Proof `json:"decisions"`    // approvals and denials, in any order
 	Certificates []statement.Proof `json:"certificates"` // signed by the holder; each adds one key
-	Ended        *Ended            `json:"ended"`        // nil unless it was ended early
+	Ended        *Ended            `json:"ended"`        // nil unless the request or grant was ended early
 }
 
 // Stem returns the stem of the request. It verifies nothing.

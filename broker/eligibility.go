@@ -12,8 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// eligibleAt returns the requester's eligibilities that are valid at from, on any host, and when the last of them ends.
-// A preapproved request uses only the role's active assignments, so that its grant cannot outlast the preapproval.
+// eligibleAt returns the requester's eligibilities that are valid on any host at the given time, and when the last of
+// them ends. A preapproved request uses only the role's active assignments, so that its grant cannot outlast the
+// preapproval.
 func eligibleAt(doc *policy.Document, req SignedRequest, from statement.Time) (eligibilities []policy.Eligibility,
 	last statement.Time) {
 	all := doc.EligibilityOf(req.Person, req.Role)
@@ -85,8 +86,9 @@ func (g Grant) On(h Host) Grant {
 	return g
 }
 
-// eligibleUntilOn returns the latest end among the eligibilities that cover a host at from. If none does, it returns
-// Never: it only shortens windows, and LiveOn refuses a host for which the holder is not eligible.
+// eligibleUntilOn returns the latest end among the eligibilities that cover a host at the given time. If none covers
+// the host, the result is Never. That is safe because the result only shortens windows, and LiveOn refuses a host for
+// which the holder is not eligible.
 func eligibleUntilOn(eligibilities []policy.Eligibility, h Host, from statement.Time) statement.Time {
 	last := statement.Time(0)
 	for _, e := range eligibilities {
@@ -167,5 +169,5 @@ func checkCertificateSigner(doc *policy.Document, req SignedRequest, o statement
 	return mfa.CheckMessage(role.Factors.Ask, o) // older policies require MFA of preapproved users too
 }
 
-// Never is later than every time that parses.
+// Never is later than any valid timestamp.
 const Never statement.Time = 1 << 62

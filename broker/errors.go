@@ -2,7 +2,7 @@ package broker
 
 import "pim-ssh/broker/refusal"
 
-// These are the types of package refusal, under the names by which programs that use broker/client know them.
+// Aliases for the types of package refusal. Programs that use broker/client refer to the types by these names.
 type (
 	Kind    = refusal.Kind
 	Error   = refusal.Error

@@ -15,38 +15,39 @@ type Grant struct {
 	Person   statement.Person     `json:"person"`
 	Account  statement.Account    `json:"account,omitzero"` // the holder's own account; a workload identity has none
 	Role     statement.RoleName   `json:"role"`
-	Hosts    []statement.HostName `json:"hosts"`    // sorted; see Names
+	Hosts    []statement.HostName `json:"hosts"`    // sorted; use the Names method to test whether the grant covers a host
 	From     statement.Time       `json:"from"`     // the window is [From, Until)
 	Until    statement.Time       `json:"until"`    // strictly after From
-	Keys     []statement.Key      `json:"keys"`     // sorted; only these may get certificates
-	Accounts []statement.Account  `json:"accounts"` // SSH logins
+	Keys     []statement.Key      `json:"keys"`     // sorted; only these keys may get certificates
+	Accounts []statement.Account  `json:"accounts"` // the accounts that the holder may log in to with SSH
 	Sudo     []policy.SudoRule    `json:"sudo"`
-	SudoFrom statement.Account    `json:"sudo_from,omitzero"` // see SudoCaller
-	Groups   []policy.UnixGroup   `json:"groups,omitempty"`   // the holder is a member on the hosts during the window
+	SudoFrom statement.Account    `json:"sudo_from,omitzero"` // a shared account from which the sudo rules work; see SudoCaller
+	Groups   []policy.UnixGroup   `json:"groups,omitempty"`   // Unix groups that the holder joins on the hosts during the window
 	Permit   []policy.Permission  `json:"permit,omitempty"`
 	Offline  policy.Offline       `json:"offline"`
 	Reach    policy.Selector      `json:"reach"` // the role's selector: each host compares it with its own labels
 
-	Labels map[string]string `json:"labels,omitempty"` // what the request names instead of hosts
+	Labels map[string]string `json:"labels,omitempty"` // set if the request selects hosts by label instead of by name
 	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // the requester's SSO login, with only the role's groups
 
-	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // see Logins
+	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // whether the holder may log in to their own account
 	Record     policy.Record     `json:"record,omitzero"`      // session recording
 
 	Admin statement.Admin `json:"admin,omitzero"` // the duty that an admin role gives; such a grant has no hosts or keys
 
 	// The holder's eligibilities under the current policy; empty if one of them is unlimited in both time and hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
-	// The same for earlier revisions since the request, so that a later revision cannot extend the window.
+	// The holder's eligibilities under earlier revisions since the request, kept so that a later revision cannot extend
+	// the window.
 	Earlier [][]policy.Eligibility `json:"earlier,omitempty"`
 
 	Extends GrantID        `json:"extends,omitzero"` // the earlier grant whose sessions continue under this one
 	Alarm   bool           `json:"alarm,omitzero"`   // granted without approval; see RaisesAlarm
 	Newest  statement.Time `json:"newest"`           // when the newest message in the grant proof was created
-	Expires statement.Time `json:"policy_expires"`   // when the policy that proved it expires
-	Ended   *Ended         `json:"ended"`            // nil unless it was ended early; Prove never sets it
+	Expires statement.Time `json:"policy_expires"`   // when the policy that proved the grant expires
+	Ended   *Ended         `json:"ended"`            // nil unless the grant was ended early; never set by Prove
 
-	// Only Prove sets these two; they are never stored.
+	// Only Prove sets the next two fields, and they are never stored.
 	Asked          statement.Time `json:"-"` // when the request was created
 	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
 }

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Stem is what a request, its grant, its unit and its principal have in common: the first 26 characters of the lower
-// base32 (a–z2–7) of the sha256 of the request's payload.
+// Stem is the identifier shared by a request, its grant, its systemd unit and its certificate principal. It is the
+// SHA-256 hash of the request's payload, in lower-case base32 (a–z2–7), cut to 26 characters.
 type Stem string
 
 // RequestID is "r-" and the stem.

@@ -65,8 +65,8 @@ func (t Tally) Needs(now statement.Time) []Need {
 	return needs
 }
 
-// withinCap returns the tally without the passkey approvals that exceed the role's limit. It drops the latest ones that
-// the quorum does not need.
+// withinCap returns a copy of t without the passkey approvals that exceed the role's limit. It drops the latest
+// approvals that the quorum does not need.
 func (t Tally) withinCap(now statement.Time) Tally {
 	var taps []Approval
 	for _, a := range t.approvals {
@@ -87,7 +87,7 @@ func (t Tally) withinCap(now statement.Time) Tally {
 	return t
 }
 
-// ExtraNeeds returns the missing approvals among those that a hook requires in addition to the quorum.
+// ExtraNeeds returns the approvals that are still missing when a hook requires more than the role's quorum.
 func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 	people := t.withinCap(now).approversAt(now)
 	left := more - max(0, len(people)-policy.Slots(t.parts))

@@ -51,13 +51,13 @@ type CheckedDossier struct {
 	Tally
 	Request SignedRequest
 	Role    policy.Role
-	longest statement.Seconds // see longestSince
+	longest statement.Seconds // the role's lowest duration limit in any revision since the request
 }
 
 // CheckDossier is the first half of Prove: it verifies the request and the decisions, but accepts an incomplete quorum.
 // Brokers use it to find out what a pending request still needs. Its result gives no access.
 func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
-	c = c.As(nil) // only a message's own SSO token may vouch for it
+	c = c.As(nil) // a message must not be authenticated by another message's SSO token
 	if d.Ended != nil {
 		return CheckedDossier{}, Refuse(Denied, "request-ended", d.Stem().Request(), d.Ended.How, d.Ended.At)
 	}
@@ -210,7 +210,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 
 	holder, _ := doc.Entry(req.Person)
 	g := Grant{
-		// From the signed request.
+		// These fields come from the signed request.
 		ID:      stem.Grant(),
 		Stem:    stem,
 		Request: req.Hash,
@@ -222,7 +222,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Asked:   req.Created,
 		SignIn:  req.SignedIn.Among(role.AskerNames()),
 
-		// From the request, its approvals and the policy together.
+		// These fields are computed from the request, its approvals and the policy.
 		Account:  holder.Account,
 		Hosts:    d.hosts,
 		From:     from,
@@ -232,7 +232,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Alarm:    d.NeedsNoApproval(),
 		Newest:   max(req.Created, d.newest),
 
-		// From the current policy.
+		// These fields come from the current policy.
 		Accounts:       role.Accounts,
 		OwnAccount:     role.OwnAccount,
 		Sudo:           role.Sudo,

@@ -59,11 +59,11 @@ type Tally struct {
 	requester   statement.Person
 	requestedAt statement.Time
 	parts       []policy.Part // the parts of the quorum; empty when no approval is needed
-	approvals   []Approval    // by current approvers, the earliest first
-	ignored     error         // why an approval was last ignored; only for QuorumError
+	approvals   []Approval    // the approvals of current approvers, earliest first
+	ignored     error         // why the last ignored approval did not count; shown by QuorumError
 	hosts       []statement.HostName
 	allHosts    bool              // the request names labels, and no approver named hosts
-	duration    statement.Seconds // the shortest that the requester or an approver named
+	duration    statement.Seconds // the shortest duration that the requester or an approver named
 	newest      statement.Time    // when the newest decision was created
 }
 
@@ -222,7 +222,8 @@ func (t *Tally) addDecision(c policy.Chain, req SignedRequest, p statement.Proof
 	}
 
 	if slices.ContainsFunc(t.approvals, func(x Approval) bool { return x.Person == d.Person }) {
-		// It is still added, because the user's other approval may expire. approversAt returns each user once.
+		// A repeated approval is still added, because the user's other approval may expire. approversAt returns each
+		// user once.
 		t.ignored = Refuse(Denied, "decision-repeated", d.Person)
 	}
 	t.approvals = append(t.approvals, Approval{

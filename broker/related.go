@@ -2,10 +2,11 @@ package broker
 
 import "slices"
 
-// Related returns the requests that a user sees as one: a first request, its extensions, and theirs. Each comes after
-// the one that it extends. The argument extends maps each extension to the request that it extends.
+// Related returns the requests that a user sees as one: the original request and all its direct and indirect
+// extensions. An extension comes after the request that it extends. The extends argument maps each extension to that
+// request.
 //
-// A stem is the hash of a request, which names the one that it extends, so there are no cycles.
+// There can be no cycles, because an extension contains the hash of the request that it extends.
 func Related(stem Stem, extends map[Stem]Stem) []Stem {
 	for extends[stem] != "" {
 		stem = extends[stem]

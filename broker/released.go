@@ -76,17 +76,18 @@ type EndedOn struct {
 // EventKind names the type of an event; package event has the types.
 type EventKind string
 
-// ProposerChecks holds the results of checks on a signed message that only the broker that proposes it can make. The
-// other brokers trust these results, and the event stores them. The zero value means that no check passed.
+// ProposerChecks holds the results of checks that only one broker can make: the broker that proposes the signed message
+// to the cluster. The other brokers trust these results, and the event stores them. The zero value means that no check
+// passed.
 type ProposerChecks struct {
 	Source string       `json:"source,omitzero"` // the address from which the message came
 	Hours  bool         `json:"hours,omitzero"`  // the time was within the role's hours, in their time zone
-	Local  string       `json:"local,omitzero"`  // the time in that zone, such as "Mon 14:05"
+	Local  string       `json:"local,omitzero"`  // the time in the role's time zone, such as "Mon 14:05"
 	Code   *CodeCheck   `json:"code,omitempty"`  // the result for the TOTP code in the message
 	Old    *CodeCheck   `json:"old,omitempty"`   // the result for the code that authorises replacing a TOTP secret
 	Hook   *HookVerdict `json:"hook,omitempty"`
 
-	// When a host is removed, Tally is the last hoststate.Tally that the host signed. It is set since rules 8.
+	// When a host is removed, Tally is the last hoststate.Tally that the host signed. It is set since rules version 8.
 	Tally *statement.Proof `json:"tally,omitzero" since:"8"`
 }
 
@@ -94,7 +95,7 @@ type ProposerChecks struct {
 type CodeCheck struct {
 	Right    bool   `json:"right"`
 	Step     uint64 `json:"step,omitzero"`     // seconds since 1970, divided by 30
-	Recovery int    `json:"recovery,omitzero"` // 1 to 10
+	Recovery int    `json:"recovery,omitzero"` // the number of the recovery code, from 1 to 10
 
 	// Seed is the hash of the encrypted TOTP secret that the code was checked against. The secret may have been
 	// replaced by the time the message is applied.
@@ -103,7 +104,7 @@ type CodeCheck struct {
 
 // HookVerdict is what a role's hook answered.
 type HookVerdict struct {
-	Evaluation string `json:"evaluation"`    // the hook's id for this evaluation, or ours if it did not answer
+	Evaluation string `json:"evaluation"`    // the hook's id for this evaluation, or the broker's if the hook did not answer
 	Refused    bool   `json:"refused"`       // also true if the hook gave no valid answer
 	More       int    `json:"more,omitzero"` // approvals required in addition to the role's quorum
 	Why        string `json:"why,omitzero"`

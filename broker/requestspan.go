@@ -7,9 +7,9 @@ import (
 
 // RequestSpan says who made a request and until when it could give access, under any later approvals and policies.
 type RequestSpan struct {
-	Person statement.Person `json:"person,omitzero"` // empty: not known
+	Person statement.Person `json:"person,omitzero"` // empty if the requester is unknown
 	Asked  statement.Time   `json:"asked"`           // the request was created at or before this time
-	Until  statement.Time   `json:"until"`           // no window of the request ends later
+	Until  statement.Time   `json:"until"`           // the request cannot give access after this time
 }
 
 // SpanOf returns the span of a request. It assumes the latest possible window, with an approval just as the request

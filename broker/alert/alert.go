@@ -26,8 +26,8 @@ type Alert struct {
 	Network  string             `json:"network,omitzero"`
 	Text     string             `json:"text"`                       // may quote text from users and hosts
 	Next     string             `json:"next"`                       // the command to type
-	Drill    bool               `json:"drill,omitzero" since:"7"`   // read it through IsDrill
-	Routine  bool               `json:"routine,omitzero" since:"8"` // nobody has to acknowledge it; see routine.go
+	Drill    bool               `json:"drill,omitzero" since:"7"`   // use IsDrill instead of reading this field
+	Routine  bool               `json:"routine,omitzero" since:"8"` // the alert needs no acknowledgement; see routine.go
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
 	AlsoOn         string           `json:"also_on,omitzero"` // hosts that reported the same cause later; see Listed
@@ -62,9 +62,9 @@ func (a Alert) Involves(person statement.Person) bool {
 	return a.Person == person || slices.Contains(a.Actors, person)
 }
 
-// NeedsOther reports whether the user must leave it to another operator or auditor to acknowledge the alert. That is
-// the case if the user is involved and there is such an admin who is not one of the Actors, even if that admin is the
-// one whom the user blocked or approved.
+// NeedsOther reports whether another operator or auditor must acknowledge the alert instead of this user. That is so if
+// the user is involved in the alert, and another such admin exists who is not in Actors. An admin whom the user blocked
+// or approved still counts.
 func (a Alert) NeedsOther(doc *policy.Document, person statement.Person) bool {
 	involved := append([]statement.Person{person}, a.Actors...)
 	return a.Involves(person) && doc.HasOtherAdmin(involved, statement.Operator, statement.Auditor)

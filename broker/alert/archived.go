@@ -12,7 +12,8 @@ import (
 // learningTime is how long the rules that compare a request with the user's history stay silent after Restart.
 const learningTime = 30 * statement.Day
 
-// Recall is like Observe, but for one of a sparse selection of archived events. Call Restart after the last of them.
+// Recall is like Observe, but for archived events, of which only a selection is replayed. Call Restart after the last
+// archived event.
 func (d *Detector) Recall(e event.Event) summary.Event {
 	d.Checked = e.Head().At - e.Head().At%hour // skip the hourly checks, which would mistake the gap for silence
 	return d.Observe(e)
@@ -111,8 +112,7 @@ func (d *Detector) IsCurrent(id broker.RequestID) bool {
 // AwaitsReview reports whether an ID is that of a break-glass or console session that nobody has reviewed.
 func (d *Detector) AwaitsReview(entry string) bool { return d.Unreviewed[entry] != nil }
 
-// Fits reports whether d, which another broker sent, is consistent enough with this broker's own Detector to replace
-// it.
+// Fits reports whether d, which came from another broker, is consistent enough to replace this broker's own Detector.
 func (d *Detector) Fits(own *Detector) bool {
 	isOdd := func(due event.GrantAlert) bool { return d.Requests[due.Grant.Stem().Request()] == nil }
 	return d.Events == own.Events && slices.Equal(d.Policy, own.Policy) && !slices.ContainsFunc(d.Due, isOdd) &&

@@ -13,7 +13,7 @@ import (
 type baseline struct {
 	Hours      usualHours
 	Networks   []string       `json:",omitempty"` // the most recently used networks, at most maxNetworks
-	Located    int            `json:",omitzero"`  // activations with a known network
+	Located    int            `json:",omitzero"`  // the number of activations whose source network is known
 	Denials    int            `json:",omitzero"`  // consecutive denied requests
 	WrongCodes int            `json:",omitzero"`  // consecutive wrong TOTP codes
 	Asked      statement.Time `json:",omitzero"`  // the time of the last request; only for directory users
@@ -112,8 +112,8 @@ type use struct {
 	OnLastDay  int              `json:",omitzero"`
 	BusiestDay int              `json:",omitzero"` // the most grants on any day before the day of Last
 	Approver   statement.Person `json:",omitzero"` // the first approver of the last approved request
-	InARow     int              `json:",omitzero"` // consecutive requests that Approver approved first
-	Unused     bool             `json:",omitzero"` // unused_role has been raised
+	InARow     int              `json:",omitzero"` // how many requests in a row had Approver as their first approver
+	Unused     bool             `json:",omitzero"` // the unused_role alert has been raised
 	ByGroup    bool             `json:",omitzero"` // the last grant was given while the policy did not name the user as eligible
 	Answer     *answer          `json:",omitzero"`
 	LastBackup statement.Time   `json:",omitzero"` // when the backup job last completed a run

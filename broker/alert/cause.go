@@ -10,13 +10,13 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// When many hosts report the same cause, the first raises an alert and the later ones are added to it. A host with
-// something new is only added to an open alert, because nobody would read a closed one again.
+// When many hosts report the same cause, the first report raises an alert, and later hosts are added to that alert. New
+// information is added only while the alert is open, because nobody rereads a closed alert.
 
 // cause says which reports of one rule belong together.
 type cause struct {
 	what   string
-	byTime bool // see coinciding
+	byTime bool // the reports are grouped only because they are close in time
 }
 
 // identical returns a cause that groups reports of the same thing, such as one new sudo rule. They are grouped for a
@@ -24,23 +24,23 @@ type cause struct {
 func identical(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what)} }
 
 // coinciding returns a cause that groups reports only because they are close in time, such as after a power cut. Each
-// must come from a different host, at most coincidence seconds after the previous one.
+// report must come from a different host. The constant coincidence limits the time between two reports.
 func coinciding(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what), byTime: true} }
 
 const (
 	coincidence statement.Seconds = 10 * 60
-	maxCauses                     = 10_000 // beyond that, each report raises its own alert
+	maxCauses                     = 10_000 // once this many causes are tracked, each report raises its own alert
 )
 
 // sharedAlert is an alert to which hosts that report the same cause can still be added.
 type sharedAlert struct {
 	ID     statement.AlertID
-	Others []statement.HostName `json:",omitempty"` // sorted
+	Others []statement.HostName `json:",omitempty"` // the hosts added to the alert, sorted
 	Until  statement.Time
 }
 
-// occurredOnHost is like occurred, but merges the reports of hosts that have the same cause. It returns the alert that
-// lists the host, which may be an existing one.
+// occurredOnHost is like the occurred method, but merges the reports of hosts that have the same cause. It returns the
+// alert that lists the host, which may be an existing alert.
 func (d *Detector) occurredOnHost(rule policy.AlertRule, c cause, a Alert, format string, args ...any) *Alert {
 	key := statement.HashOf([]byte(string(rule) + " " + c.what)).String()
 	if d.addToShared(key, c, a.Host) {

@@ -124,7 +124,7 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 		d.Contested = true
 		command := "pim-ssh policy sign policy.yaml"
 		if d.doc.Stewards.Delay != 0 {
-			command = "pim-ssh policy renew" // most other revisions would wait too
+			command = "pim-ssh policy renew" // a renewal takes effect at once, whereas most other revisions would be delayed
 		}
 		d.occurred(policy.PolicyContested,
 			Alert{Next: "if the stewards still have their keys, they must sign another revision before then: " + command},
@@ -202,12 +202,13 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	d.Contested = false
 	d.updateEligibility()
 	d.announceRounds()
-	if e.Index > 0 { // last, so that the alerts above have the same IDs as on brokers of 0.3.0
+	if e.Index > 0 { // This check comes last, so that the alerts above get the same IDs as on brokers that run 0.3.0.
 		d.observeRetention(before, about.Actors)
 	}
 }
 
-// targetOfBlock identifies whom a block or unblock affects. The name of an SSO identity is only the signer's label.
+// targetOfBlock identifies whom a block or unblock affects. For an SSO identity it ignores the user name in the
+// message, which is only a label that the signer chose.
 func (d *Detector) targetOfBlock(ev event.Event, row summary.Event) string {
 	proof, _ := event.ProofOf(ev)
 	block := summary.Body[statement.SubjectBlock](proof)

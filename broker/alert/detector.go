@@ -17,7 +17,7 @@ import (
 // that it can be saved as JSON. It is not safe for concurrent use.
 type Detector struct {
 	Events  uint64            // the number of events seen
-	Raised  int               // alerts since the last event
+	Raised  int               // the number of alerts raised since the last event
 	Now     statement.Time    // the time of the last event or hourly check
 	Checked statement.Time    // the last full hour that was checked
 	Since   statement.Time    `json:",omitzero"` // history before this time is incomplete; see Restart
@@ -28,29 +28,30 @@ type Detector struct {
 	Rules       int            `json:",omitzero"` // the current rules version; may be 0 for versions before 7
 	Term        term           `json:",omitzero"`
 	Contested   bool           `json:",omitzero"` // custodians or a fork have contested the policy in force
-	Waiting     statement.Hash `json:",omitzero"` // hash of the last delayed revision; set since rules 9
+	Waiting     statement.Hash `json:",omitzero"` // hash of the last delayed revision; set since rules version 9
 
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // alerts whose on_alert action is still to be carried out
 
-	Requests   map[broker.RequestID]*Request // kept until requestLife after they end
+	Requests   map[broker.RequestID]*Request // each request is kept for requestLife after it ends
 	People     map[statement.Person]*baseline
-	Leavers    []statement.Person `json:",omitempty"` // users whom a revision has removed; kept since rules 8
+	Leavers    []statement.Person `json:",omitempty"` // users whom a revision has removed; kept since rules version 8
 	Roles      map[statement.RoleName]*roleUse
 	Hosts      map[statement.HostName]*host
-	Unreviewed map[string]*unreviewed        // by the id of the grant, or of the break-glass or console session
-	Drills     map[uint64]*series            // drills in progress, by the index of their first announcement
-	Logins     map[string]drillLogin         // by the id of the break-glass session
-	Today      map[string]int                // counters that are reset every day; see occurred
-	Shared     map[string]sharedAlert        `json:",omitempty"` // by the hash of rule and cause
-	Subjects   map[subject]statement.AlertID `json:",omitempty"` // see repeats.go
+	Unreviewed map[string]*unreviewed // by the id of the grant, or of the break-glass or console session
+	Drills     map[uint64]*series     // drills in progress, by the index of their first announcement
+	Logins     map[string]drillLogin  // by the id of the break-glass session
+	Today      map[string]int         // daily counters, such as those for the rules' thresholds
+	// Alerts that several hosts share, keyed by the hash of rule and cause.
+	Shared   map[string]sharedAlert        `json:",omitempty"`
+	Subjects map[subject]statement.AlertID `json:",omitempty"` // the open alert about each subject; see repeats.go
 
 	CustodiansSince statement.Time                        `json:",omitzero"`
 	Drilled         map[statement.HostName]statement.Time `json:",omitempty"` // when each host last passed a drill
 
 	doc        *policy.Document
 	difference DifferenceFunc
-	routine    policy.AlertRule                // the rule whose alert about the current event is routine
+	routine    policy.AlertRule                // for the current event, this rule's alert needs no acknowledgement
 	keyClaims  map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
 }
 
@@ -90,7 +91,7 @@ func (d *Detector) Position() statement.AlertID {
 // filled in.
 func (d *Detector) Observe(e event.Event) summary.Event {
 	row := summary.Of(e)
-	if d.Events == 0 || row.At.Add(hour) < d.Checked { // a clock was ahead
+	if d.Events == 0 || row.At.Add(hour) < d.Checked { // if an event is older than the last hourly check, a clock was ahead
 		d.Checked = row.At - row.At%hour
 		d.withdrawExpiry(row.At)
 	}

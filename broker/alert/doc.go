@@ -2,8 +2,8 @@
 // raises the same alerts with the same ids. It never decides about access; the leader proposes how a role responds to
 // an alert.
 //
-// An alert's text is written once, when it is raised, and is then saved and copied between brokers of different
-// releases. Never compare it: give the alert a field, as for IsDrill.
+// An alert's text is written once, when the alert is raised, and is then saved and copied between brokers of different
+// releases. Code must therefore never match on the text. Add a field to Alert instead, such as Drill.
 //
 // Read detector.go first. The rules are in requests.go, hosts.go, deployment.go and hourly.go, their defaults in
 // settings.go, and their description in pim-ssh-alerts(7). cause.go joins the reports of many hosts into one alert.

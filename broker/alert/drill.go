@@ -42,9 +42,9 @@ type drill struct {
 	Left       int // how many more sessions may count as part of the drill
 }
 
-// series is what users see as one drill across several hosts: announcements by the same user for the same custodians,
-// each for a different host and within DrillLife of the previous one. The index of the first announcement identifies
-// it.
+// series is what users see as one drill across several hosts. It groups the announcements that one user made for the
+// same custodians. Each announcement must be for a different host, and within DrillLife of the previous one. A series
+// is identified by the index of its first announcement.
 type series struct {
 	By         statement.Person
 	Custodians []statement.Person

@@ -19,8 +19,9 @@ const (
 // DrillStatus says whether the current custodians have tested break-glass on enough hosts in the last 90 days.
 type DrillStatus struct {
 	Passed   int                  `json:"passed"`             // how many hosts passed a drill
-	Untested []statement.HostName `json:"untested,omitempty"` // any enforcing hosts that would complete the sample
-	Overdue  bool                 `json:"overdue,omitzero"`   // the sample is incomplete, and the custodians are not new
+	Untested []statement.HostName `json:"untested,omitempty"` // enforcing hosts to drill next, so that enough hosts are tested
+	// Too few hosts have passed, and the custodians have not changed recently.
+	Overdue bool `json:"overdue,omitzero"`
 }
 
 // DrillStatus returns the status of break-glass drills at now.
@@ -55,7 +56,7 @@ func (d *Detector) countDrill(name statement.HostName, result statement.Report) 
 	}
 }
 
-// observeCustodians forgets the drills when a revision changes the keys that they tested.
+// observeCustodians forgets past drills when a revision changes the custodians' keys, which those drills tested.
 func (d *Detector) observeCustodians(next *policy.Document) {
 	if !maps.Equal(d.doc.Custodians(), next.Custodians()) {
 		d.CustodiansSince = d.Now

@@ -32,7 +32,7 @@ type Eligibility struct {
 // Outcome is the result of an eligibility review for one user.
 type Outcome string
 
-// The closed set of outcomes.
+// The possible outcomes of an eligibility review.
 const (
 	Open   Outcome = "open"
 	Keep   Outcome = "keep"

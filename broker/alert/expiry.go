@@ -23,13 +23,13 @@ const urgentNotice = 7 * statement.Day
 // checkExpiry raises an alert before the policy expires, in its last week, and when it has expired.
 func (d *Detector) checkExpiry() {
 	if !d.isQuiet() {
-		return // under older rules, hosts report the expiry as a finding
+		return // under older rules versions, hosts report the expiry as a finding
 	}
 
 	expires := d.doc.Expires
 	notice := d.duration(policy.PolicyExpiry)
 	if length := expires.Sub(d.Term.Began); length <= notice {
-		notice = length / 2 // otherwise each renewal would raise the alert at once
+		notice = length / 2 // otherwise renewing a short-lived policy would raise the alert at once
 	}
 
 	about := Alert{Next: "a steward must run: pim-ssh policy renew"}

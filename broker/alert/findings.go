@@ -45,18 +45,19 @@ func (d *Detector) hasOwnRule(item string) bool {
 	switch id, _, _ := strings.Cut(item, ": "); id {
 	case "policy_expires_soon", "clock_skew", "breakglass_drill_failed":
 		return true
-	case "breakglass_drill": // hosts up to 0.5.0 each have a deadline, which DrillStatus replaces
+	case "breakglass_drill": // hosts up to 0.5.0 report their own drill deadline; DrillStatus now tracks drills for all hosts
 		return d.Rules >= feature.LessAlertNoise
 	case "policy_expired":
-		return d.Now.Add(coincidence) >= d.doc.Expires // otherwise the host has missed the renewal
+		// If the policy is not about to expire, the host has missed a renewal, and that needs an alert.
+		return d.Now.Add(coincidence) >= d.doc.Expires
 	}
 	return false
 }
 
 var numberOrTime = regexp.MustCompile(`\b\d[\dTZ:-]*`)
 
-// identityOf returns a finding, "ID: WHERE: WHAT; try: NEXT", without the parts that differ from day to day and from
-// host to host: the numbers and times in WHAT, and NEXT.
+// identityOf removes the parts of a finding that differ between days and hosts. A finding has the form "ID: WHERE:
+// WHAT; try: NEXT". The removed parts are NEXT, and the numbers and times in WHAT.
 func identityOf(item string) string {
 	item, _, _ = strings.Cut(item, "; try: ")
 	parts := strings.SplitN(item, ": ", 3)

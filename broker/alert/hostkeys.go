@@ -44,7 +44,8 @@ func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key
 	}
 }
 
-// claimsOf returns the hosts that have a host key, and perhaps some that had it earlier today.
+// claimsOf returns the hosts that have the SSH host key with this hash. The result may include hosts that had the key
+// earlier today.
 func (d *Detector) claimsOf(hash uint64) []statement.HostName {
 	if d.keyClaims == nil {
 		d.keyClaims = map[uint64][]statement.HostName{}

@@ -16,21 +16,22 @@ import (
 
 // host is what the rules remember about one host, mostly from its latest reports.
 type host struct {
-	Enrolled   uint64            `json:",omitzero"`  // the audit log index of the enrolment
-	Labels     map[string]string `json:",omitempty"` // the labels in the enrolment token
-	Reported   statement.Time
-	Happened   statement.Time     `json:",omitzero"` // the time in the last report, by the host's clock
-	Silent     bool               `json:",omitzero"` // host_silent has been raised
-	Pool       statement.PoolName `json:",omitzero"`
-	Dropped    statement.Time     `json:",omitzero"` // when the host was dropped from its pool; 0 once it returns
-	Skewed     bool               `json:",omitzero"` // clock_skew has been raised
-	Restored   bool               `json:",omitzero"` // report numbers may jump: after a restore, or see mayBeForgotten
-	Enforcing  bool               `json:",omitzero"`
-	Listed     bool               `json:",omitzero"`  // the host has reported its standing privileges
-	Privileges []uint64           `json:",omitempty"` // hashes of the standing privileges
-	Findings   []uint64           `json:",omitempty"` // hashes of the findings; see identityOf
-	HostKeys   []uint64           `json:",omitempty"` // hashes of the SSH host keys
-	Drill      drill              `json:",omitzero"`
+	Enrolled uint64            `json:",omitzero"`  // the audit log index of the enrolment
+	Labels   map[string]string `json:",omitempty"` // the labels in the enrolment token
+	Reported statement.Time
+	Happened statement.Time     `json:",omitzero"` // the time in the last report, by the host's clock
+	Silent   bool               `json:",omitzero"` // the host_silent alert has been raised
+	Pool     statement.PoolName `json:",omitzero"`
+	Dropped  statement.Time     `json:",omitzero"` // when the host was dropped from its pool; 0 once it returns
+	Skewed   bool               `json:",omitzero"` // the clock_skew alert has been raised
+	// A gap in the host's report numbers is expected, as after a restore; see also mayBeForgotten.
+	Restored   bool     `json:",omitzero"`
+	Enforcing  bool     `json:",omitzero"`
+	Listed     bool     `json:",omitzero"`  // the host has reported its standing privileges
+	Privileges []uint64 `json:",omitempty"` // hashes of the standing privileges
+	Findings   []uint64 `json:",omitempty"` // hashes of the findings; see identityOf
+	HostKeys   []uint64 `json:",omitempty"` // hashes of the SSH host keys
+	Drill      drill    `json:",omitzero"`
 
 	Former []summary.FormerLabels `json:",omitempty"`
 }
@@ -39,7 +40,8 @@ func (h *host) enrolment() summary.Enrolment {
 	return summary.Enrolment{Index: h.Enrolled, Labels: h.Labels, Pool: h.Pool, Former: h.Former}
 }
 
-// EnrolmentOf returns a host's latest enrolment, with its labels under the policy in force; the zero one if it has none.
+// EnrolmentOf returns a host's latest enrolment, with its labels under the current policy. It returns the zero value
+// for an unknown host.
 func (d *Detector) EnrolmentOf(name statement.HostName) summary.Enrolment {
 	if h := d.Hosts[name]; h != nil {
 		return h.enrolment().Under(name, d.doc)

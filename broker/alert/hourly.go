@@ -16,8 +16,8 @@ const (
 	hour = 3600
 	day  = 24 * hour
 
-	requestLife = 7 * day   // hosts report late, and receivers may be down for days
-	longestGap  = 400 * day // after a longer gap between events, the earlier hourly checks are skipped
+	requestLife = 7 * day   // how long an ended request is kept; hosts report late, and notification receivers may be down for days
+	longestGap  = 400 * day // after a gap between events, hourly checks are made up for at most this far back
 )
 
 // Advance runs the time-based rules for each full hour up to the given time. Events observed afterwards must not be

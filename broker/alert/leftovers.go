@@ -106,8 +106,8 @@ func describeResidue(residue statement.Residue) string {
 	return residue.Summary()
 }
 
-// possibleAuthors returns the grants on a host under which a change may have been made, those that give root first.
-// Before rules 9 it returns none.
+// possibleAuthors returns the grants under which a change on a host may have been made. Grants that give root come
+// first. Before rules version 9 it returns nothing.
 func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, beside []string) []*Request {
 	ids := []broker.RequestID{own}
 	for _, grant := range beside {
@@ -154,7 +154,8 @@ var concernsAccess = text.LazyRegexp(`pim-|ssh|sudo|PAM|polkit`)
 // isOrdinaryChange reports whether a role's expect_changes covers a finding.
 func isOrdinaryChange(f statement.Finding) bool {
 	switch f.Kind {
-	case "account", "password", "group", "group password": // an existing one may be root's, or the group sudo
+	// A change to an existing account or group may affect root or the sudo group.
+	case "account", "password", "group", "group password":
 		return f.Change != statement.ChangeChanged
 	case "cron", "at", "package", "unit", "shell start", "root's hook", "kernel", "program":
 		return !concernsAccess().MatchString(f.Text)

@@ -10,9 +10,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// observeAnchor raises an alert when a host reports a recording with no chunks, or with a gap that it has not yet
-// reported today. Gaps come in floods, so there is no second alert for the same grant within a day while the first is
-// open. Gaps outside known grants are limited in the same way for each host.
+// observeAnchor raises an alert when a host reports a recording that has no chunks, or a gap that is new today. Gaps
+// often come in large numbers, so a grant gets no second alert within a day while its first alert is open. Gaps outside
+// known grants are limited in the same way for each host.
 func (d *Detector) observeAnchor(report statement.Report, about Alert, row summary.Event) {
 	anchor := *cmp.Or(report.Anchor, &statement.Anchor{Pieces: 1})
 	gaps := int(anchor.Gaps)

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Since rules 9, each rule keeps only one alert open about the same subject. Repeats are still raised, so that
-// notifications are sent and roles act on them, but they are marked as routine.
+// Since rules version 9, each alert rule keeps only one alert open about the same subject. Repeats are still raised, so
+// that notifications are sent and on_alert actions run, but they are marked as routine.
 
 // subject is the hash of a rule and of what its alert is about, such as a user and a network.
 type subject uint64
@@ -27,7 +27,8 @@ func (d *Detector) openAlert(s subject) *Alert {
 	return nil
 }
 
-// track remembers a as the open alert about a subject. Here and below, a is nil if the rule's settings suppressed it.
+// track remembers an alert as the open alert about a subject. In this and the following functions, the alert is nil if
+// the rule's settings suppressed it.
 func (d *Detector) track(a *Alert, s subject) {
 	if a == nil || !a.IsOpen() || d.Rules < feature.LessAlertNoise || len(d.Subjects) >= MaxAlerts {
 		return
@@ -38,7 +39,7 @@ func (d *Detector) track(a *Alert, s subject) {
 	d.Subjects[s] = a.ID
 }
 
-// foldRepeat makes a new alert routine if its subject still has an open one.
+// foldRepeat marks a new alert as routine if an earlier alert about the same subject is still open.
 func (d *Detector) foldRepeat(a *Alert, about ...any) {
 	if a == nil || d.doc.Alerts[a.Rule].Severity != "" {
 		return

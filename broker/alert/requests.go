@@ -16,16 +16,17 @@ import (
 
 // Request is what the rules know of a request and its grant.
 type Request struct {
-	Index       uint64 // the audit log index of the event that filed the request
-	At          statement.Time
-	Person      statement.Person
-	Role        statement.RoleName
-	Network     string               `json:",omitzero"`
-	First       bool                 `json:",omitzero"` // the user never had the role; set even if first_use is off
-	UnusualHour bool                 `json:",omitzero"` // set even if unusual_hour is off
+	Index   uint64 // the audit log index of the event that filed the request
+	At      statement.Time
+	Person  statement.Person
+	Role    statement.RoleName
+	Network string `json:",omitzero"`
+	// The user has never had the role before; set even if the first_use rule is off.
+	First       bool                 `json:",omitzero"`
+	UnusualHour bool                 `json:",omitzero"` // set even if the unusual_hour rule is off
 	HourAlert   string               `json:",omitzero"` // the text of an unusual_hour alert that waits for the on-call bot
 	Fired       []policy.AlertRule   `json:",omitempty"`
-	Approvals   int                  `json:",omitzero"` // not counting the on-call bot
+	Approvals   int                  `json:",omitzero"` // the number of approvals, not counting the on-call bot's
 	Granted     bool                 `json:",omitzero"`
 	Ended       statement.Time       `json:",omitzero"`
 	Hosts       []statement.HostName `json:",omitempty"` // the grant's hosts; set when it opens
@@ -194,7 +195,7 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), about)
 	} else if d.doc.Alerts[rule].Severity == "" {
-		about.Severity = policy.Warning // under older rules, unapproved_grant is on by default
+		about.Severity = policy.Warning // under older rules versions, the unapproved_grant alert is on by default
 	}
 
 	if g.From > d.Now {

@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// The rule recordings_shortened covers the retention of both recordings and the audit log. Its name is released, so it
-// stays.
+// Despite its name, the rule recordings_shortened also covers the retention of the audit log. The name is kept for
+// backward compatibility.
 
 // observeKeepRecordings raises an alert if a revision shortens recordings.keep, compared with the last revision that
 // set it.

@@ -17,12 +17,12 @@ import (
 // severity, that rule's alerts stay open instead.
 
 const (
-	routineRemovals = 5       // host removals a day; limited because one operator's key can remove every host
+	routineRemovals = 5       // how many host removals a day are routine; limited because one operator's key can remove every host
 	joiningTime     = 7 * day // how long a new user's MFA enrolment counts as routine
 )
 
-// observeRoutine returns the rule whose alert about an event is routine, if there is one. It must see the event before
-// the rules do.
+// observeRoutine returns the rule whose alert about this event needs no acknowledgement, if any. It must be called
+// before the alert rules see the event.
 func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 	if d.Rules < feature.RoutineAlerts {
 		return ""
@@ -90,7 +90,7 @@ func (d *Detector) observeLeavers(next *policy.Document) bool {
 	}
 	for name := range d.doc.People {
 		if !isListed(name) && !d.Contested {
-			d.resolve(policy.KeyBlock, name) // the stewards have confirmed the block
+			d.resolve(policy.KeyBlock, name) // by removing the user, the stewards have confirmed any block of that user
 		}
 	}
 	returns := slices.ContainsFunc(d.Leavers, isListed)
@@ -134,7 +134,8 @@ func (d *Detector) widensUnapproved(next *policy.Document, role statement.RoleNa
 	return false
 }
 
-// usersWithoutApproval returns who can get a role with neither an approval nor the review of an emergency, and until when.
+// usersWithoutApproval returns the users who can get a role with no approval and no emergency review, and until when
+// each can.
 func usersWithoutApproval(doc *policy.Document, name statement.RoleName) map[statement.Person]statement.Time {
 	role := doc.Roles[name]
 	if !role.Approvals.None {

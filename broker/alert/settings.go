@@ -42,8 +42,9 @@ var defaults = map[policy.AlertRule]policy.AlertSetting{
 	policy.DrillFailed:        {Severity: policy.Warning, Threshold: 1},
 	policy.ReviewOverdue:      {Severity: policy.Warning, Threshold: secondsPerDay},
 	policy.EligibilityDue:     {Severity: policy.Warning, Threshold: 7 * secondsPerDay},
-	policy.BackupOverdue:      {Severity: policy.Warning, Threshold: 50 * 3600}, // a daily run may fail once
-	policy.DiskFilling:        {Severity: policy.Warning, Threshold: 30 * secondsPerDay},
+	// 50 hours, so that one failed daily backup raises no alert.
+	policy.BackupOverdue: {Severity: policy.Warning, Threshold: 50 * 3600},
+	policy.DiskFilling:   {Severity: policy.Warning, Threshold: 30 * secondsPerDay},
 
 	policy.BlockerRefused:      {Severity: policy.Critical, Threshold: 1},
 	policy.DailyBudgetSpent:    {Severity: policy.Warning, Threshold: 1},

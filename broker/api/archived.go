@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HeaderArchived accompanies an archive snapshot. It holds the operator's signed message about it, as base64 of a JSON
-// proof.
+// HeaderArchived is sent with an archive snapshot. It holds the operator's signed message about the snapshot, as a
+// base64-encoded JSON proof.
 const HeaderArchived = "PIM-Archived"
 
 // Limits for responses that grow with the fleet: an archive snapshot, or the alert detector's state.
@@ -29,7 +29,8 @@ type Archived struct {
 	First uint64 `json:"first"` // the index of the first event that this broker still holds
 	// Statement is the operator's signed message about the events before First; nil if the broker has dropped none.
 	Statement *statement.Proof `json:"statement,omitzero"`
-	// Newest is the latest such message that the cluster has accepted. This broker may not have acted on it yet.
+	// Newest is the latest signed archive message that the cluster has accepted. This broker may not have dropped those
+	// events yet.
 	Newest *statement.Proof `json:"newest,omitzero"`
 }
 
@@ -76,7 +77,8 @@ func (p *Peers) Tile(ctx context.Context, from policy.Broker, path string) (data
 	return data, err
 }
 
-// History asks another broker for the derived history that a broker cannot rebuild without the events before first.
+// History asks another broker for the history that it derived from the audit log. A broker that lacks the events before
+// the given index cannot rebuild that history itself.
 func (p *Peers) History(ctx context.Context, from policy.Broker, first uint64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
 	defer cancel()

@@ -26,7 +26,7 @@ func (c *Client) get(ctx context.Context, pathAndQuery string, into any) error {
 	return c.call(ctx, http.MethodGet, pathAndQuery, nil, into)
 }
 
-// getAs is get for an answer of type T.
+// getAs sends a GET request and decodes the response as a T.
 func getAs[T any](ctx context.Context, c *Client, pathAndQuery string) (answer T, err error) {
 	err = c.get(ctx, pathAndQuery, &answer)
 	return answer, err
@@ -95,8 +95,8 @@ type signError struct{ error }
 // Unwrap returns the cause.
 func (u *signError) Unwrap() error { return u.error }
 
-// eachBroker calls try for each broker until one answers, beginning with the one that answered last. An error that is
-// not a *broker.Error counts as no answer.
+// eachBroker calls the try function for each broker until a broker answers. It starts with the broker that answered
+// last. An error that is not a *broker.Error counts as no answer.
 func (c *Client) eachBroker(try func(address string) error) error {
 	var causes []error
 	var wrongClock error
@@ -175,9 +175,9 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 	return request, nil
 }
 
-// readAnswer decodes an answer with status 200 into into (a *[]byte gets the body unchanged), and any other into a
-// *broker.Error. It ignores unknown fields, because the broker may be newer. Signed messages in the answer are still
-// bytes here, and are decoded strictly when they are verified.
+// readAnswer decodes a response. With status 200 it fills the into argument, and a *[]byte gets the raw body. Any other
+// status becomes a *broker.Error. Unknown fields are ignored, because the broker may be newer. Signed messages in the
+// response are still bytes here, and are decoded strictly when they are verified.
 func readAnswer(response *http.Response, into any) error {
 	defer response.Body.Close()
 	limit := maxAnswer

@@ -35,8 +35,8 @@ const (
 // Timeouts of a client that can ask another broker instead.
 const (
 	nextDialTimeout   = 1 * time.Second
-	nextAnswerTimeout = 6 * time.Second // longer than a running broker takes to answer that it is unavailable
-	electionTime      = 6 * time.Second // brokers mostly replace a dead leader within three
+	nextAnswerTimeout = 6 * time.Second // long enough for a running broker to reply that it is unavailable
+	electionTime      = 6 * time.Second // brokers usually replace a dead leader within three seconds
 	firstPause        = 50 * time.Millisecond
 	lastPause         = 400 * time.Millisecond
 )
@@ -46,14 +46,14 @@ const maxAnswer = 64 << 20
 
 // Config says which brokers a Client calls, and as whom.
 type Config struct {
-	Policy   *policy.Document // addresses and pinned identity keys of its brokers
-	Address  string           // dial only this host:port instead (PIM_SSH_BROKER); the keys stay pinned
-	Proxy    string           // the URL of an HTTP proxy; "" means that of PIM_SSH_PROXY, if it is set
+	Policy   *policy.Document // supplies the brokers' addresses and pinned identity keys
+	Address  string           // if set, the only host:port to dial (PIM_SSH_BROKER); the brokers' keys stay pinned
+	Proxy    string           // the URL of an HTTP proxy; defaults to $PIM_SSH_PROXY
 	Reader   *Reader          // signs a user's reads; if nil, only public routes can be read
 	Identity crypto.Signer    // a host's key for TLS; nil for users
 	Skip     int              // how many brokers to skip at first, because the host rejected them
-	Blocks   statement.Hash   // only for hosts; see HeaderBlocks
-	Newest   statement.Hash   // only for hosts; see HeaderPolicy
+	Blocks   statement.Hash   // a host's digest of its blocked keys; see HeaderBlocks
+	Newest   statement.Hash   // the hash of a host's newest policy revision; see HeaderPolicy
 
 	// Dial opens the connections that TLS runs over. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -72,7 +72,7 @@ type Client struct {
 	reader    *Reader
 	blocks    statement.Hash
 	newest    statement.Hash
-	unpacks   bool // see HeaderPacked
+	unpacks   bool // request policy revisions in packed form; see HeaderPacked
 	http      *http.Client
 	transport *http.Transport
 }
@@ -152,7 +152,7 @@ func firstBroker(identity crypto.Signer, brokers int) int32 {
 	if identity == nil {
 		return 0
 	}
-	key, _ := statement.KeyOfPublic(identity.Public()) // brokers refuse a key of another type
+	key, _ := statement.KeyOfPublic(identity.Public()) // the error can be ignored, because brokers refuse unsupported key types anyway
 	sum := sha256.Sum256([]byte(key))
 	return int32(int(sum[0]) % brokers)
 }
@@ -211,7 +211,7 @@ func (c *Client) AllRequests(ctx context.Context) ([]RequestView, error) {
 	return answer.Requests, err
 }
 
-// Request returns one request by any unambiguous prefix of its id or of its grant's.
+// Request returns one request, given an unambiguous prefix of the request's id or of its grant's id.
 func (c *Client) Request(ctx context.Context, id string) (RequestView, error) {
 	return getAs[RequestView](ctx, c, "/v1/requests/"+url.PathEscape(id))
 }
@@ -222,7 +222,8 @@ func (c *Client) Grants(ctx context.Context) ([]GrantView, error) {
 	return answer.Grants, err
 }
 
-// Grant returns one grant by any unambiguous prefix of its id or of its request's, with certificates for its holder.
+// Grant returns one grant, given an unambiguous prefix of the grant's id or of its request's id. The holder also gets
+// certificates.
 func (c *Client) Grant(ctx context.Context, id string) (GrantView, error) {
 	return getAs[GrantView](ctx, c, "/v1/grants/"+url.PathEscape(id))
 }
@@ -233,13 +234,14 @@ func (c *Client) Inbox(ctx context.Context) ([]RequestView, error) {
 	return answer.Requests, err
 }
 
-// Reviews returns the emergency grants whose review the caller may close, or, to an auditor, all.
+// Reviews returns the emergency grants that the caller may review. An auditor gets all unreviewed emergency grants.
 func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
 	answer, err := getAs[Reviews](ctx, c, "/v1/reviews")
 	return answer.Reviews, err
 }
 
-// ReadDrills returns what a broker reports of recent drills; nil if it is too old, or is still reading the audit log.
+// ReadDrills returns the status of recent drills. The status is nil if the broker's release is too old, or if the
+// broker is still reading the audit log.
 func ReadDrills(ctx context.Context, c *Client) (*alert.DrillStatus, error) {
 	page, err := getAs[BreakglassSessions](ctx, c, "/v1/entries")
 	return page.Drills, err
@@ -256,13 +258,13 @@ func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 	}.all()
 }
 
-// BlockedKeys returns the caller's blocked keys, or, to operators, auditors and stewards, everybody's.
+// BlockedKeys returns the caller's blocked keys. Operators, auditors and stewards get all users' blocked keys.
 func (c *Client) BlockedKeys(ctx context.Context) ([]broker.BlockedKey, error) {
 	answer, err := getAs[BlockedKeys](ctx, c, "/v1/blocked-keys")
 	return answer.Keys, err
 }
 
-// Activity returns one page of the hosts' reports about a grant. Pass 0 as after for the first page.
+// Activity returns one page of the hosts' reports about a grant. For the first page, pass after=0.
 func (c *Client) Activity(ctx context.Context, id broker.GrantID, after uint64) (Activity, error) {
 	return getAs[Activity](ctx, c, fmt.Sprintf("/v1/activity/%s?after=%d", id, after))
 }
@@ -295,7 +297,7 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 				return nil, false, errTooManyHostPages
 			}
 			query := ""
-			if after != "" { // brokers of older releases take no query
+			if after != "" { // older brokers refuse any query parameter on this route
 				query = "?after=" + string(after)
 			}
 			last = Hosts{}
@@ -338,7 +340,7 @@ func (c *Client) HostReports(ctx context.Context, host statement.HostName) (Host
 	return answer.Hosts[0], nil
 }
 
-// AllHostReports is HostReports for every host. It passes them to take, sorted by name, until take returns an error.
+// AllHostReports calls the take function with each host's newest reports, in name order, and stops at the first error.
 func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error) error {
 	return pagedList[HostReport, statement.HostName]{
 		fetch: func(after statement.HostName) ([]HostReport, bool, error) {
@@ -355,7 +357,7 @@ func (c *Client) Record(ctx context.Context) audit.Source {
 	return c.auditLog(func(path string, into any) error { return c.get(ctx, path, into) })
 }
 
-// RecordOnce is Record, but asks no broker twice.
+// RecordOnce is like Record, but tries each broker only once.
 func (c *Client) RecordOnce(ctx context.Context) audit.Source {
 	return c.auditLog(func(path string, into any) error { return c.tryAll(ctx, http.MethodGet, path, nil, into) })
 }
@@ -391,7 +393,7 @@ func (c *Client) Health(ctx context.Context) error {
 // key. Released brokers signal this only by the text, so it must not change. Only Client.unreachable looks for it.
 const UnlistedCA = "this broker's CA key is not in the policy"
 
-// UnlistedCAHint is the next step after UnlistedCA.
+// UnlistedCAHint tells the user what to do about an UnlistedCA error.
 const UnlistedCAHint = "ask an operator: pim-ssh cluster status shows which broker it is and what to do"
 
 // unreachable is the error when no broker gave an answer.

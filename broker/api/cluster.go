@@ -12,17 +12,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PeerStatus answers GET /v1/peer/status with a broker's own status. The broker consults no other, so it may be out of
-// date.
+// PeerStatus answers GET /v1/peer/status with a broker's own status. The broker does not consult other brokers, so the
+// status may be out of date.
 type PeerStatus struct {
 	Name       statement.BrokerName            `json:"name"`
 	Disk       statement.Disk                  `json:"disk"`
 	Events     uint64                          `json:"events"`                // how many events the broker has applied
 	Rules      int                             `json:"rules"`                 // the newest rules version that the broker supports
 	Version    string                          `json:"version"`               // the version of pim-brokerd
-	DiskLow    bool                            `json:"low"`                   // its disk is almost full
-	Now        statement.Time                  `json:"now"`                   // its clock
-	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`        // why other brokers refuse to answer it
+	DiskLow    bool                            `json:"low"`                   // the broker's disk is almost full
+	Now        statement.Time                  `json:"now"`                   // the time by the broker's clock
+	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`        // why other brokers refuse to answer this broker
 	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // days until the disk is full; nil if not known yet
 
 	First      uint64 `json:"first,omitzero"`       // the index of the first event that the broker still holds
@@ -45,21 +45,21 @@ const (
 	MembershipWatching   Membership = "watching"    // a member that never gets a vote
 	MembershipCatchingUp Membership = "catching up" // gets a vote once it has the whole audit log
 	MembershipListed     Membership = "listed"      // in the policy, but not added by an operator
-	MembershipRemoved    Membership = "removed"     // it can return with a new disk only
+	MembershipRemoved    Membership = "removed"     // the broker can rejoin only with a new disk
 	MembershipLeaving    Membership = "leaving"     // no longer a member; the leader is about to remove it from Raft
 )
 
 // Cluster answers GET /v1/cluster.
 type Cluster struct {
-	Leader     statement.BrokerName `json:"leader,omitzero"` // empty: the broker that answers knows no leader
+	Leader     statement.BrokerName `json:"leader,omitzero"` // empty if the answering broker knows no leader
 	AnsweredBy statement.BrokerName `json:"asked,omitzero"`  // the broker that answers
 	Rules      int                  `json:"rules"`           // the rules version in force
-	Epoch      uint64               `json:"epoch"`           // 0: there was no restore
+	Epoch      uint64               `json:"epoch"`           // 0 if the cluster was never restored
 	Events     uint64               `json:"events"`          // the size of the audit log
 	Brokers    []BrokerView         `json:"brokers"`
 
-	// Forked is the number of a policy revision that was signed in two versions, while brokers grant nothing because of
-	// it.
+	// Forked is the number of a policy revision that was signed in two different versions. It is set for as long as
+	// that fork stops the brokers from granting access.
 	Forked uint64 `json:"forked,omitzero" since:"9"`
 }
 
@@ -67,19 +67,21 @@ type Cluster struct {
 // unverified.
 type BrokerView struct {
 	Name       statement.BrokerName `json:"name"`
-	Address    string               `json:"address"` // "" when the policy no longer lists it
+	Address    string               `json:"address"` // "" if the policy no longer lists the broker
 	Membership Membership           `json:"standing"`
 	// Disk is the disk that the broker was added with. For a founding broker, it is self-reported.
-	Disk       statement.Disk                  `json:"disk,omitzero"`
-	Founding   bool                            `json:"founding"`
-	Reachable  bool                            `json:"reachable"`
-	Why        string                          `json:"why,omitzero"` // why it does not answer, or which of its keys the policy lacks
-	Behind     uint64                          `json:"behind"`       // how many events the broker is behind
-	Rules      int                             `json:"rules"`
-	Version    string                          `json:"version"`
-	DiskLow    bool                            `json:"low"`
-	DaysOfRoom *uint16                         `json:"days_of_room,omitzero" since:"6"` // days until the disk is full; nil if unknown
-	ClockAhead statement.Seconds               `json:"clock_ahead"`                     // compared with the broker that answers
+	Disk      statement.Disk `json:"disk,omitzero"`
+	Founding  bool           `json:"founding"`
+	Reachable bool           `json:"reachable"`
+	// Why the broker does not answer, or which of its keys the policy lacks.
+	Why        string  `json:"why,omitzero"`
+	Behind     uint64  `json:"behind"` // how many events the broker is behind
+	Rules      int     `json:"rules"`
+	Version    string  `json:"version"`
+	DiskLow    bool    `json:"low"`
+	DaysOfRoom *uint16 `json:"days_of_room,omitzero" since:"6"` // days until the disk is full; nil if unknown
+	// How far this broker's clock is ahead of the answering broker's.
+	ClockAhead statement.Seconds               `json:"clock_ahead"`
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
 	First      uint64                          `json:"first,omitzero" since:"6"`       // the first event that the broker still holds
 	NotDropped string                          `json:"not_dropped,omitzero" since:"6"` // why archived events have not been dropped

@@ -44,7 +44,7 @@ type EarlyEnd struct {
 type UnconfirmedHost struct {
 	Host     statement.HostName `json:"host"`
 	Listing  string             `json:"listing"`            // an fsm.Listing: enrolled, dropped or removed
-	LastSeen statement.Time     `json:"last_seen,omitzero"` // as in HostView
+	LastSeen statement.Time     `json:"last_seen,omitzero"` // the host's last report or open watch stream
 }
 
 // UnconfirmedEnds returns the early ends in the state EndUnconfirmed among the grants that concern the caller. Brokers

@@ -10,7 +10,7 @@ import (
 
 // The values of the query parameter "only" in GET /v1/requests and /v1/grants.
 const (
-	OnlyOwn        = "own"        // made in the caller's name, or by the same SSO subject
+	OnlyOwn        = "own"        // only requests made in the caller's name, or by the caller's SSO subject
 	OnlyUnreviewed = "unreviewed" // emergency grants that are waiting for the caller's review
 )
 
@@ -24,28 +24,29 @@ func (c *Client) getFiltered(ctx context.Context, pathAndQuery, filter string, i
 	return err
 }
 
-// OwnRequests is Requests, but the broker may leave out those of other users.
+// OwnRequests is like Requests, but the broker may omit other users' requests.
 func (c *Client) OwnRequests(ctx context.Context) ([]RequestView, error) {
 	var answer Requests
 	err := c.getFiltered(ctx, "/v1/requests?all=false", "only="+OnlyOwn, &answer)
 	return answer.Requests, err
 }
 
-// AllOwnRequests is AllRequests, but the broker may leave out those of other users.
+// AllOwnRequests is like AllRequests, but the broker may omit other users' requests.
 func (c *Client) AllOwnRequests(ctx context.Context) ([]RequestView, error) {
 	var answer Requests
 	err := c.getFiltered(ctx, "/v1/requests?all=true", "only="+OnlyOwn, &answer)
 	return answer.Requests, err
 }
 
-// UnreviewedRequests is AllRequests, but the broker may leave out those that are not waiting for the caller's review.
+// UnreviewedRequests is like AllRequests, but the broker may omit requests that are not waiting for the caller's
+// review.
 func (c *Client) UnreviewedRequests(ctx context.Context) ([]RequestView, error) {
 	var answer Requests
 	err := c.getFiltered(ctx, "/v1/requests?all=true", "only="+OnlyUnreviewed, &answer)
 	return answer.Requests, err
 }
 
-// OwnGrants is Grants, but the broker may leave out those of other users.
+// OwnGrants is like Grants, but the broker may omit other users' grants.
 func (c *Client) OwnGrants(ctx context.Context) ([]GrantView, error) {
 	var answer Grants
 	err := c.getFiltered(ctx, "/v1/grants?all=false", "only="+OnlyOwn, &answer)
@@ -60,7 +61,8 @@ func (c *Client) ActivityWithoutEnds(ctx context.Context, id broker.GrantID, aft
 	return answer, err
 }
 
-// RelatedRequests is AllRequests, but the broker may leave out those that are not broker.Related to one request.
+// RelatedRequests is like AllRequests, but the broker may omit requests that are unrelated to the given request (see
+// broker.Related).
 func RelatedRequests(ctx context.Context, c *Client, id broker.RequestID) ([]RequestView, error) {
 	var answer Requests
 	err := c.getFiltered(ctx, "/v1/requests?all=true", "related="+string(id), &answer)

@@ -36,7 +36,7 @@ type hostDialer struct {
 	config   *tls.Config
 	long     time.Duration
 	last     string                 // the address that is asked last
-	redials  bool                   // the host has one address, where a load balancer may choose another broker next time
+	redials  bool                   // the host has only one address, so it dials again in case a load balancer picks another broker
 	answered atomic.Pointer[string] // the address of the newest handshake that succeeded
 }
 
@@ -91,7 +91,7 @@ func (c *Client) limitAnswer(ctx context.Context, cancel context.CancelCauseFunc
 	if !c.isHost {
 		return ctx, timer.Stop
 	}
-	timer.Stop() // the dialer has its own limit
+	timer.Stop() // the dialer has its own timeout
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) { timer.Reset(c.timeout) }}), timer.Stop
 }
@@ -100,13 +100,13 @@ func (c *Client) limitAnswer(ctx context.Context, cancel context.CancelCauseFunc
 type firstByteConn struct {
 	net.Conn
 	patience time.Duration
-	received atomic.Int64 // bytes
+	received atomic.Int64 // the number of bytes read so far
 }
 
 // Write starts the deadline if nothing has been received yet.
 func (c *firstByteConn) Write(b []byte) (int, error) {
 	if c.received.Load() == 0 {
-		_ = c.SetDeadline(time.Now().Add(c.patience)) // the write reports a closed connection
+		_ = c.SetDeadline(time.Now().Add(c.patience)) // if the connection is closed, the Write below reports the error
 	}
 	return c.Conn.Write(b)
 }

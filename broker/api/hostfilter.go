@@ -20,7 +20,7 @@ type HostFilter struct {
 	// One of these shell patterns matches the host's name.
 	Patterns []string          `json:"patterns,omitempty"`
 	Labels   map[string]string `json:"labels,omitempty"`
-	// How many hosts the caller needs, in name order; it may get more. With 0, it needs all.
+	// Limit is how many hosts the caller needs, in name order; 0 means all. The broker may return more.
 	Limit int `json:"limit,omitzero"`
 }
 

@@ -19,7 +19,7 @@ import (
 const SmallFleet = 200
 
 const (
-	maxSearch   = 4000 // bytes of an encoded search, which must fit into the path of a signed read
+	maxSearch   = 4000 // the size limit of an encoded search in bytes, so that it fits in the path of a signed read request
 	maxPatterns = 32
 )
 
@@ -46,7 +46,8 @@ type HostMatches struct {
 	Hosts   []HostView `json:"hosts"`            // sorted by name
 	More    bool       `json:"more,omitzero"`    // another page follows
 	Omitted int        `json:"omitted,omitzero"` // how many matches are past the limit
-	// Rivals are other hosts that claim the same SSH host key or name as one of Hosts, where a pool is involved.
+	// Rivals are other hosts that claim the same name or SSH host key as a host in Hosts. Only conflicts that involve a
+	// pool are listed.
 	Rivals []HostView `json:"rivals,omitempty"`
 	// Removed has the signed removals of machines that had one of the names that were requested or found.
 	Removed []statement.Proof `json:"removed,omitempty"`
@@ -57,8 +58,8 @@ type HostMatches struct {
 	Enrolled int            `json:"enrolled"`         // how many hosts there are; 0 for a caller who may not see them
 	Version  statement.Hash `json:"version,omitzero"` // Hosts.Version of the whole list; only in a small fleet
 
-	Changed  []statement.HostName `json:"changed,omitempty"` // see HostSearch.Since
-	Position LogPosition          `json:"position"`          // for the next search
+	Changed  []statement.HostName `json:"changed,omitempty"` // the hosts that changed after HostSearch.Since
+	Position LogPosition          `json:"position"`          // where in the audit log the next search for changes should start
 }
 
 // Version is a hash that changes whenever a proof in the list does.
@@ -102,7 +103,7 @@ var ErrCannotSearch = errors.New("the broker cannot search for these hosts")
 
 // SearchHosts returns all pages of the answer to a search.
 func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches, err error) {
-	// Leave 400 bytes for After.
+	// Leave 400 bytes for the After field, which later pages add to the query.
 	if q, err := s.encode(); err != nil || len(q) > maxSearch-400 || len(s.Filter.Patterns) > maxPatterns {
 		return c.searchInHalves(ctx, s)
 	}

@@ -44,7 +44,7 @@ type PeerHostStates struct {
 // HeardState is a host's state with its age, so that the clocks of brokers need not agree.
 type HeardState struct {
 	Host      statement.HostName `json:"host"`
-	AgeMillis int64              `json:"age_ms"` // since the host last confirmed it
+	AgeMillis int64              `json:"age_ms"` // time since the host last confirmed this state
 	State     hoststate.State    `json:"state"`
 }
 
@@ -52,7 +52,7 @@ type HeardState struct {
 type HostRefusal struct {
 	Host statement.HostName `json:"host"`
 	What string             `json:"what"`
-	Next string             `json:"next"` // what root should do on the host to fix it
+	Next string             `json:"next"` // what root should do on the host to fix the problem
 }
 
 // HostStates returns the whole state of one host. If host is empty, it returns the states of all hosts, but only with
@@ -79,7 +79,7 @@ func (c *Client) HostStatesOf(ctx context.Context, hosts ...statement.HostName) 
 			some = append(some, some[0]) // repeat the name, because a single name would return the whole state
 		}
 		more, err := c.hostStates(ctx, some)
-		if broker.KindOf(err) == broker.Invalid { // a broker of 0.3.0 takes one name or none
+		if broker.KindOf(err) == broker.Invalid { // a broker that runs 0.3.0 accepts at most one host name
 			views, err = c.hostStates(ctx, nil)
 			return slices.DeleteFunc(views, func(v HostStateView) bool {
 				_, isNamed := slices.BinarySearch(hosts, v.Host)
@@ -108,7 +108,8 @@ func (c *Client) hostStates(ctx context.Context, hosts []statement.HostName) ([]
 const (
 	// MaxNamedHosts is how many hosts one request for their states may name.
 	MaxNamedHosts = 200
-	// maxHostsQuery keeps such a request within the 4096 bytes of a signed read's path.
+	// maxHostsQuery keeps a request for host states within the 4096 bytes that the path of a signed read request may
+	// have.
 	maxHostsQuery = 4000
 )
 
@@ -139,8 +140,8 @@ func ParseHostState(line []byte) (hoststate.State, error) {
 	return state, state.Check()
 }
 
-// WatchAsHost is Watch, and sends the host's states to the same broker while the stream is open. A broker before 0.3.0
-// takes no states, and gets a plain Watch.
+// WatchAsHost is like Watch, but also sends the host's states to the broker while the stream is open. Brokers before
+// 0.3.0 do not accept states, so with them it falls back to Watch.
 func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *hoststate.Feed) (*Stream, error) {
 	var stream *Stream
 	err := c.eachBroker(func(address string) (err error) {
@@ -161,7 +162,7 @@ func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *hoststa
 // ctx, or when the transport closes it.
 func (c *Client) sendStates(ctx context.Context, address, path string, states *hoststate.Feed) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	ctx, stop := c.limitAnswer(ctx, cancel) // the transport's own limit begins at the end of the body
+	ctx, stop := c.limitAnswer(ctx, cancel) // the transport's own timeout would start only after the request body ends
 	defer stop()
 
 	body, out := io.Pipe()

@@ -12,13 +12,14 @@ import (
 // still work.
 type Login struct {
 	Phase  broker.Phase        `json:"phase,omitzero"` // the grant's phase; empty if there is no such grant on this host
-	Token  statement.Hash      `json:"token,omitzero"` // hash of the host's enrolment token; zero if it is not enrolled
+	Token  statement.Hash      `json:"token,omitzero"` // hash of the host's enrolment token; zero if the host is not enrolled
 	Policy statement.PolicyRef `json:"policy"`
 
 	Refusal  HostRefusal `json:"refusal,omitzero"`  // why the host would refuse a login under this role now
 	Restored bool        `json:"restored,omitzero"` // the grant is from before the newest restore, and so has ended
 
-	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"` // HashOfKeys; set once the host has reported new keys
+	// Hash of the host's SSH keys (HashOfKeys); set once the host has reported new keys.
+	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"`
 }
 
 // HashOfKeys hashes a host's SSH keys. A client whose stored keys have a different hash fetches the host again.

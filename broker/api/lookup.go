@@ -9,13 +9,13 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns the next page of indexes of the events that a lookup needs, starting at from. An empty page marks
+// EventsFor returns one page of the event indexes that a lookup needs, starting at the given index. An empty page marks
 // the end.
 func (c *Client) EventsFor(ctx context.Context, l summary.Lookup, from uint64) ([]uint64, error) {
 	var answer Indexes
 	person := base64.RawURLEncoding.EncodeToString([]byte(l.Person)) // names can contain "+", and queries must not use escapes
 	hosts := ""
-	if l.Hosts { // brokers refuse a parameter that they do not know
+	if l.Hosts { // send the parameter only when needed, because brokers refuse unknown parameters
 		hosts = "&hosts=true"
 	}
 	err := c.get(ctx, fmt.Sprintf("/v1/events-for?person=%s&host=%s&role=%s&id=%s&since=%d&until=%d&first=%d&end=%d&keys=%t&from=%d%s",

@@ -26,7 +26,7 @@ func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
 			}
 			page, err := getAs[Alerts](ctx, c, "/v1/alerts"+query)
 			fetched += len(page.Alerts)
-			return page.Alerts, page.More && fetched <= alert.MaxAlerts, err // no broker keeps more
+			return page.Alerts, page.More && fetched <= alert.MaxAlerts, err // no honest broker has more than MaxAlerts alerts
 		},
 		key: func(a alert.Alert) statement.AlertID { return a.ID }, compare: statement.AlertID.Compare,
 	}.all()
@@ -51,8 +51,8 @@ type Indexes struct {
 	First   uint64   `json:"first,omitzero"` // Events before First are archived, and are listed only if later events need them.
 }
 
-// EventsOf returns the next page of indexes of the events by or about a user, starting at from. An empty page marks the
-// end.
+// EventsOf returns one page of the indexes of events by or about a user, starting at the given index. An empty page
+// marks the end.
 func (c *Client) EventsOf(ctx context.Context, person statement.Person, from uint64) ([]uint64, error) {
 	answer, err := getAs[Indexes](ctx, c, fmt.Sprintf("/v1/events-of/%s?from=%d", inPath(person), from))
 	return answer.Indexes, err
@@ -63,20 +63,21 @@ type Deliveries map[string]Delivery
 
 // Delivery is one destination's cursor in the audit log. The leader advances it, and the other brokers copy it.
 type Delivery struct {
-	Since   statement.Time `json:"since"`                      // when the destination was added; nothing older is sent
-	Epoch   uint64         `json:"epoch"`                      // the epoch that the cursor belongs to
-	Events  uint64         `json:"events"`                     // how many events have been handled
-	Alerts  int            `json:"alerts"`                     // how many alerts after the last event have been handled
-	Reports int            `json:"reports,omitzero" since:"6"` // reports handled in the next event, if it is a batch
-	Changes uint64         `json:"changes"`
+	Since  statement.Time `json:"since"`  // when the destination was added; nothing older is sent
+	Epoch  uint64         `json:"epoch"`  // the epoch that the cursor belongs to
+	Events uint64         `json:"events"` // how many events have been handled
+	Alerts int            `json:"alerts"` // how many alerts after the last event have been handled
+	// If the next event is a batch of reports, how many of them have been handled.
+	Reports int    `json:"reports,omitzero" since:"6"`
+	Changes uint64 `json:"changes"`
 
 	Sent     uint64         `json:"sent"`
 	Waiting  statement.Time `json:"waiting,omitzero"` // the time of the oldest unsent message
 	Error    string         `json:"error,omitzero"`   // why the last attempt failed
 	Tested   uint64         `json:"tested,omitzero"`  // the index of the last test notification that was handled
 	Failures uint64         `json:"failures"`
-	Invalid  bool           `json:"invalid,omitzero"`   // broker.yaml has a mistake
-	Lost     uint64         `json:"lost"`               // how many messages were given up
+	Invalid  bool           `json:"invalid,omitzero"`   // the destination is misconfigured in broker.yaml
+	Lost     uint64         `json:"lost"`               // how many messages were dropped as undeliverable
 	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the most recent of the lost messages
 
 	Ahead    *Ahead         `json:"ahead,omitzero" since:"6"`
@@ -85,12 +86,13 @@ type Delivery struct {
 	Checksum string `json:"checksum,omitzero" since:"8"` // hash of the destination's URL and filter, to compare brokers
 }
 
-// Ahead tracks messages that were sent out of order, while the cursor stays before the oldest unsent one. Brokers of
-// 0.2.0 do not receive it, and send those messages again.
+// Ahead tracks messages that were sent out of order, while the delivery cursor stays before the oldest unsent message.
+// Brokers that run 0.2.0 do not receive this field, and send those messages again.
 type Ahead struct {
-	Critical Position            `json:"critical"`       // just before the first unsent critical alert
-	Read     Position            `json:"read"`           // other messages up to here were sent, unless they are held
-	Held     map[string]Position `json:"held,omitempty"` // just before each recipient's first unsent message
+	Critical Position `json:"critical"` // the position just before the first unsent critical alert
+	// Non-critical messages up to this position were sent, except as listed in Held.
+	Read Position            `json:"read"`
+	Held map[string]Position `json:"held,omitempty"` // the position just before each recipient's first unsent message
 
 	Recipients string `json:"recipients"` // What the keys of Held identify. If broker.yaml changes this, Ahead is no longer valid.
 }
@@ -111,12 +113,12 @@ type GivenUp struct {
 	Error string           `json:"error"`
 }
 
-// Deliveries returns the leader's cursors.
+// Deliveries returns the leader's delivery progress for each notification destination.
 func (c *Client) Deliveries(ctx context.Context) (Deliveries, error) {
 	return getAs[Deliveries](ctx, c, "/v1/deliveries")
 }
 
-// Deliveries asks another broker for its own cursors.
+// Deliveries asks another broker for its own copy of the delivery progress.
 func (p *Peers) Deliveries(ctx context.Context, from policy.Broker) (Deliveries, error) {
 	var answer Deliveries
 	err := p.get(ctx, from, "/v1/peer/deliveries", &answer)

@@ -12,8 +12,8 @@ type pagedList[T, K any] struct {
 	compare func(a, b K) int
 }
 
-// each passes every item after a key to take, until take returns an error. Keys must increase, and a page that promises
-// more must not be empty. So a broker cannot send the caller in circles, or make it mistake a partial list for the
+// each calls the take function for every item after the given key, and stops at the first error. Keys must increase,
+// and only the last page may be empty. So a broker cannot make the caller loop, or mistake a partial list for the
 // whole.
 func (l pagedList[T, K]) each(after K, take func(T) error) error {
 	for {

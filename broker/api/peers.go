@@ -20,11 +20,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Timeouts for calls between brokers. A leader that is silent for longer than these is no longer the leader.
+// Timeouts for calls between brokers. A leader that stays silent for longer has lost its leadership.
 const (
 	peerDialTimeout   = 1 * time.Second
 	peerAnswerTimeout = 3 * time.Second
-	peerIdle          = 32 // connections kept to one broker
+	peerIdle          = 32 // how many idle connections are kept to each broker
 )
 
 // Peers calls other brokers over HTTP. It accepts only the identity key that policy lists for each, and shows this
@@ -32,7 +32,7 @@ const (
 type Peers struct {
 	own *tls.Certificate
 
-	mu sync.Mutex // guards by
+	mu sync.Mutex // guards the map below
 	by map[statement.Key]*http.Client
 }
 
@@ -70,8 +70,8 @@ func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
 	return answer, err
 }
 
-// FetchProviderKeys asks the leader to fetch an identity provider's keys and write them to the audit log. issued is
-// when the token that needs them was issued.
+// FetchProviderKeys asks the leader to fetch an identity provider's keys and write them to the audit log. The issued
+// argument is the issue time of the token that needs the keys.
 func (p *Peers) FetchProviderKeys(ctx context.Context, leader policy.Broker, issuer statement.IssuerName,
 	issued statement.Time) error {
 	err := p.get(ctx, leader, fmt.Sprintf("/v1/peer/keys/%s?issued=%d", issuer, int64(issued)), &struct{}{})

@@ -10,7 +10,8 @@ import (
 type Proposals struct {
 	Rules   int           `json:"rules"` // the rules version in force; proposals need at least 6
 	Waiting *ProposalView `json:"waiting,omitzero"`
-	// Current says when the current revision arrived. It is set only while the broker still has those events.
+	// Current says when the current revision arrived. It is set only while the broker still has the events about that
+	// revision.
 	Current *RevisionTime `json:"current,omitzero" since:"7"`
 }
 
@@ -22,7 +23,7 @@ type RevisionTime struct {
 
 // ProposalView is the policy revision that waits for signatures. Only the proof can be verified.
 type ProposalView struct {
-	Proof statement.Proof  `json:"proof"` // with all signatures so far
+	Proof statement.Proof  `json:"proof"` // the proposed revision, with all signatures so far
 	By    statement.Person `json:"by"`
 	At    statement.Time   `json:"at"`
 	Until statement.Time   `json:"until"`

@@ -31,8 +31,9 @@ type proxyError struct {
 
 const proxyHint = "check the proxy's URL in PIM_SSH_PROXY (on a host: proxy in host.yaml), and that the proxy is running and can reach the broker"
 
-// withProxy returns a function that dials through the given proxy, or else that of PIM_SSH_PROXY. Without either, it
-// returns connect. The variable is read here so that no connection to a broker can miss it.
+// withProxy returns a function that dials through the given proxy, which defaults to $PIM_SSH_PROXY. If neither is set,
+// it returns the connect function unchanged. The variable is read here so that it applies to every connection to a
+// broker.
 func withProxy(setting string, connect dialFunc) dialFunc {
 	setting = cmp.Or(setting, os.Getenv("PIM_SSH_PROXY"))
 	if setting == "" {

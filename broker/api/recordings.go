@@ -16,11 +16,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Recording identifies a session recording by fields from its chunks' headers. Brokers store the chunks under it. All
-// fields except Host are reported by the host and unverified.
+// Recording identifies a session recording by fields from its chunks' headers. Brokers use it as the key for storing
+// the chunks. All fields except Host are reported by the host and unverified.
 type Recording struct {
 	Host  statement.HostName    `json:"host"`
-	Grant broker.GrantID        `json:"grant,omitzero"` // none for break-glass
+	Grant broker.GrantID        `json:"grant,omitzero"` // empty for a break-glass session
 	Began statement.Time        `json:"began"`
 	ID    statement.RecordingID `json:"id"`
 }

@@ -30,7 +30,7 @@ const (
 // Route is one route of a broker's API.
 type Route struct {
 	Pattern string   // the method and path, as for net/http.ServeMux; package server maps it to a handler
-	Query   []string // the parameters it takes, each at most once; any other is refused
+	Query   []string // the allowed query parameters; unknown or repeated parameters are refused
 	Who     Who
 	MaxBody int64 // bytes; 0 means a body is refused
 	Doc     string
@@ -42,7 +42,7 @@ func (r Route) Method() string { return strings.Fields(r.Pattern)[0] }
 // Path returns the route's pattern without the method.
 func (r Route) Path() string { return strings.Fields(r.Pattern)[1] }
 
-// Largest bodies of POST /v1/statements in bytes: a proof with the largest payload, and one with the largest policy.
+// Size limits for the body of POST /v1/statements in bytes, for an ordinary signed message and for a policy.
 const (
 	MaxStatementBody = 96 << 10
 	MaxPolicyBody    = statement.MaxProof
@@ -149,7 +149,7 @@ func Routes() []Route {
 		{"GET /v1/pieces/{recording...}", []string{"number", "sum"}, OperatorOrAuditor, 0,
 			"the chunks of one recording, from all brokers, after a given chunk"},
 
-		// Brokers call each other on these.
+		// Brokers use the following routes to call each other.
 		{"GET /v1/peer/host-states", []string{"hosts"}, Broker, 0,
 			"the states that some or all hosts sent to this broker"},
 		{"GET /v1/peer/deliveries", nil, Broker, 0,
@@ -207,7 +207,8 @@ const HeaderRules = "PIM-Rules"
 // trusted only on a connection from a broker in the policy.
 const HeaderSource = "PIM-Source"
 
-// The largest decoded proofs in headers, in bytes. A session has room for a token of statement.MaxToken.
+// Size limits for the decoded proofs in headers, in bytes. The session limit allows for an SSO token of
+// statement.MaxToken bytes.
 const (
 	MaxHeaderProof   = 12 << 10
 	MaxHeaderSession = 28 << 10

@@ -33,16 +33,18 @@ type Setup struct {
 	CA       statement.Key        `json:"ca"`
 	Log      statement.Key        `json:"log"`
 
-	Verifier   statement.Hash `json:"verifier,omitzero"`      // before it has a policy: identifies the join code that it accepts
-	Now        statement.Time `json:"now,omitzero" since:"8"` // before it has a policy: the broker's clock
-	Deployment statement.Hash `json:"deployment,omitzero"`    // once it has a policy
-	Disk       statement.Disk `json:"disk,omitzero"`          // once it has a policy: the disk ID that an operator adds
+	// Identifies the join code that the broker accepts; set until the broker has a policy.
+	Verifier   statement.Hash `json:"verifier,omitzero"`
+	Now        statement.Time `json:"now,omitzero" since:"8"` // the broker's clock; set until the broker has a policy
+	Deployment statement.Hash `json:"deployment,omitzero"`    // set once the broker has a policy
+	// The disk ID that an operator adds to the cluster; set once the broker has a policy.
+	Disk statement.Disk `json:"disk,omitzero"`
 }
 
 // Handover gives a waiting broker its first policy.
 type Handover struct {
-	Policies []statement.Proof `json:"policies"` // from revision 1 to one that lists the broker
-	Join     bool              `json:"join"`     // the cluster exists already; otherwise this broker starts it
+	Policies []statement.Proof `json:"policies"` // all revisions from the first up to a revision that lists the broker
+	Join     bool              `json:"join"`     // true to join an existing cluster, false to start a new cluster
 }
 
 // InvitedBroker is the broker that printed a join code. It has proved that it holds the identity key that the code

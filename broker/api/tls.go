@@ -110,16 +110,16 @@ func checkPeer(state tls.ConnectionState, protocol string, pins []statement.Key)
 // ErrNoProtocol is a broker's error for a TLS client that is not a pim-ssh program.
 var ErrNoProtocol = errors.New("the TLS client did not offer a pim-ssh ALPN protocol")
 
-// ServerTLS serves both protocols with one identity. A Raft caller must present one of the keys that the brokers
-// function currently returns. For HTTP callers a key is optional, and package server looks it up.
+// ServerTLS serves both HTTP and Raft with one identity. A Raft caller must present a key that the brokers callback
+// currently returns. For HTTP callers a key is optional, and package server looks it up.
 func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		NextProtos:   []string{ProtocolHTTP, ProtocolRaft},
 		Certificates: []tls.Certificate{own},
 		ClientAuth:   tls.RequestClientCert,
-		// With a session ticket, pim-uplink could authenticate without the agent. Resumption would save only the
-		// signatures.
+		// Tickets are disabled because a ticket would let pim-uplink authenticate without the agent. Resuming a session
+		// would only save the cost of the signatures.
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			switch state.NegotiatedProtocol {

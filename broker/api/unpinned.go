@@ -17,8 +17,8 @@ import (
 // caller's key. Hosts compare it, so its text must not change.
 const HintUnknownHost = "pim-hostd enrol TOKENFILE"
 
-// IsUnknownHost reports whether a broker refused a stream because no host has the caller's key. Released brokers say so
-// only by their hint, so it is part of their format.
+// IsUnknownHost reports whether a broker refused a stream because no host has the caller's key. Released brokers signal
+// this only by the text of their hint, so that text is part of the protocol.
 func IsUnknownHost(err error) bool {
 	refusal, is := errors.AsType[*broker.Error](err)
 	return is && refusal.Kind == broker.Denied && refusal.Hint == HintUnknownHost
@@ -69,7 +69,7 @@ func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions
 	})
 }
 
-// unpinned returns a client with its own connections, which accepts any key and shows none.
+// unpinned returns a client with its own connections, which accepts any server key and presents no client key.
 func (c *Client) unpinned() *Client {
 	u := c.As(nil)
 	u.blocks = statement.Hash{}

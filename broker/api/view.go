@@ -22,7 +22,7 @@ type Policies struct {
 type Answer struct {
 	Index   uint64           `json:"index"`
 	Request broker.RequestID `json:"request,omitzero"`
-	Grant   *broker.GrantID  `json:"grant"` // null when there is none
+	Grant   *broker.GrantID  `json:"grant"` // null if there is no grant
 
 	// Granted has the certificates that were issued in response to a request, or to a message that adds a key.
 	Granted *GrantView `json:"granted,omitzero" since:"5"`
@@ -40,7 +40,7 @@ type Problem struct {
 // Whoami answers GET /v1/whoami.
 type Whoami struct {
 	Person     statement.Person     `json:"person"`
-	Account    statement.Account    `json:"account,omitzero"` // a workload identity has none
+	Account    statement.Account    `json:"account,omitzero"` // empty for a workload identity
 	Deployment statement.Hash       `json:"deployment"`
 	Policy     statement.PolicyRef  `json:"policy"`
 	Eligible   []statement.RoleName `json:"eligible"` // sorted
@@ -71,23 +71,23 @@ type Roles struct {
 // RoleView is one role as the caller sees it.
 type RoleView struct {
 	Role      statement.RoleName   `json:"role"`
-	Hosts     []statement.HostName `json:"hosts"` // enrolled hosts it selects, sorted
+	Hosts     []statement.HostName `json:"hosts"` // the enrolled hosts that the role selects, sorted
 	Accounts  []statement.Account  `json:"accounts"`
 	Sudo      []policy.SudoRule    `json:"sudo"`
 	SudoFrom  statement.Account    `json:"sudo_from,omitzero"`
 	Longest   statement.Seconds    `json:"longest"`
 	Default   statement.Seconds    `json:"default"`
-	Approvals int                  `json:"approvals"` // how many the quorum's first part needs; 0 if none
+	Approvals int                  `json:"approvals"` // how many approvals the quorum's first part needs; 0 if no approval is needed
 	Approvers []statement.Person   `json:"approvers"` // without the caller, who cannot approve their own request
-	Eligible  bool                 `json:"eligible"`  // the caller may request it
+	Eligible  bool                 `json:"eligible"`  // the caller may request the role
 
-	// Settings since version 2 of the policy; those without a value are left out.
+	// The following settings were added in policy version 2. They are omitted when unset.
 	Parts          []policy.Part     `json:"parts,omitempty"`          // the parts of the quorum, if there are several
-	Fallback       []policy.Fallback `json:"fallback,omitempty"`       // further approvers, and after how long
+	Fallback       []policy.Fallback `json:"fallback,omitempty"`       // additional approvers, who may approve after a delay
 	Factors        policy.Factors    `json:"factors,omitzero"`         // the MFA that the role requires
 	ReasonLeast    int               `json:"reason_least,omitzero"`    // the minimum length of a reason, in characters
 	ApproverReason bool              `json:"approver_reason,omitzero"` // approvers must give a reason
-	Ticket         string            `json:"ticket,omitzero"`          // RE2 that the whole ticket matches
+	Ticket         string            `json:"ticket,omitzero"`          // an RE2 pattern that the whole ticket must match
 	// An emergency role is granted at once, raises an alert, and must be reviewed afterwards.
 	Emergency bool `json:"emergency,omitzero"`
 	// The role is granted without approval even if the request is not signed with a security key.
@@ -142,20 +142,20 @@ type RequestView struct {
 	Duration  statement.Seconds    `json:"duration"`
 	FiledAt   statement.Time       `json:"filed_at"`
 	ExpiresAt statement.Time       `json:"expires_at"`
-	Needs     []Need               `json:"needs"` // empty when nothing is missing
+	Needs     []Need               `json:"needs"` // the approvals that are still missing
 	Decisions []DecisionView       `json:"decisions"`
 	Grant     *broker.GrantID      `json:"grant"` // null until approved
 	Dossier   broker.Dossier       `json:"dossier"`
 
-	// Only brokers know these. Those without a value are left out.
+	// Only brokers know the following fields. They are omitted when unset.
 	Judged        broker.ProposerChecks `json:"judged,omitzero"` // checks made by the broker that accepted the request
 	MoreApprovals int                   `json:"more,omitzero"`   // additional approvals that a hook requires
 	Budget        *BudgetView           `json:"budget,omitzero"` // the requester's budget, if the role has one
 	// The user has never had this role before, as far as the audit log goes back.
 	First bool `json:"first,omitzero"`
 
-	// The user has enough earlier grants to compare with (ten by default), and none was requested near this time of
-	// day.
+	// None of the user's earlier grants was requested near this time of day. Set only if the user has enough earlier
+	// grants to compare with (ten by default).
 	Unusual bool `json:"unusual,omitzero"`
 
 	// Too few of the approvers in Needs have a key that is not blocked.
@@ -183,7 +183,7 @@ type EntryView struct {
 	Report statement.Proof    `json:"report"`
 	Left   *statement.Proof   `json:"left"`           // null until the host reports the end
 	More   int                `json:"more,omitzero"`  // how many later sessions are only in the audit log
-	Drill  string             `json:"drill,omitzero"` // d-N, if it belongs to an announced drill
+	Drill  string             `json:"drill,omitzero"` // the drill's id (d-N), if the session belongs to an announced drill
 
 	// LeftArchived says that the session is over, but that only the archive has the report of its end.
 	LeftArchived bool `json:"left_archived,omitzero" since:"7"`
@@ -196,9 +196,10 @@ type BlockedKeys struct {
 
 // Activity answers GET /v1/activity/{id}.
 type Activity struct {
-	Reports  []statement.Proof `json:"reports"`                     // statement.Report.Each yields the reports in a batch
-	After    uint64            `json:"after,omitzero"`              // if set, request the next page after this index
-	Archived bool              `json:"archived,omitzero" since:"6"` // the request is older than this broker's events
+	Reports []statement.Proof `json:"reports"`        // statement.Report.Each yields the reports in a batch
+	After   uint64            `json:"after,omitzero"` // if set, request the next page after this index
+	// The request is older than the first event that this broker still holds.
+	Archived bool `json:"archived,omitzero" since:"6"`
 }
 
 // Unready answers GET /v1/unready/{id}.
@@ -218,7 +219,7 @@ type Renewals struct {
 	Renewals []broker.Renewal `json:"renewals"`
 }
 
-// Need is a missing part of the quorum: Count more of From.
+// Need is a missing part of the quorum: Count more approvals by the users in From.
 type Need = broker.Need
 
 // DecisionView is one decision that was filed.
@@ -247,7 +248,7 @@ type GrantView struct {
 	From         statement.Time       `json:"from"`
 	Until        statement.Time       `json:"until"`
 	Phase        broker.Phase         `json:"phase"`
-	EndedBy      statement.Person     `json:"ended_by,omitzero"`     // the user who returned or revoked it, if any
+	EndedBy      statement.Person     `json:"ended_by,omitzero"`     // the user who returned or revoked the grant, if any
 	Certificates []CertificateView    `json:"certificates,omitzero"` // for the holder of a live grant only
 	Groups       []policy.UnixGroup   `json:"groups,omitempty"`      // Unix groups that the holder gets on the hosts
 	// The hosts that have reported the grant's end, and what they terminated.
@@ -268,11 +269,11 @@ type Hosts struct {
 	Hosts []HostView `json:"hosts"`
 	// Removed has the signed removals of former hosts. Each is listed for at least a month.
 	Removed []statement.Proof `json:"removed,omitempty"`
-	// Dropped is the only field set for ?dropped=NAME: the identity key of the machine of that name that was dropped
-	// from its pool.
+	// Dropped answers ?dropped=NAME, and is then the only field set. It is the identity key of the dropped pool host
+	// with that name.
 	Dropped statement.Key `json:"dropped,omitzero"`
-	// More says that ?after=NAME returns another page; Removed is on the last one. Only callers of rules 6 or later get
-	// pages.
+	// More says that ?after=NAME returns another page. Removed is only on the last page. The list is paged only for
+	// callers that support rules version 6 or later.
 	More bool `json:"more,omitzero"`
 }
 
@@ -287,8 +288,8 @@ type HostView struct {
 	EnrolledAt statement.Time   `json:"enrolled_at"`
 	LastSeen   statement.Time   `json:"last_seen,omitzero"` // the last report or open watch this broker knows of
 
-	// For operators, auditors and stewards; left out until the host has reported them.
-	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // without items the host is ready
+	// Only operators, auditors and stewards get the next two fields, and only once the host has reported them.
+	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // the host is ready if this report has no items
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
 	// The host has reached its daily limit of reports until this time. Also only for operators, auditors and stewards.
 	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
@@ -297,13 +298,13 @@ type HostView struct {
 // HostReports answers GET /v1/standing with a page of hosts, sorted by name.
 type HostReports struct {
 	Hosts []HostReport `json:"hosts"`
-	More  bool         `json:"more"` // there are hosts after the last one
+	More  bool         `json:"more"` // another page follows
 }
 
 // HostReport has a host's newest reports as it signed them: a broker can withhold a report, but not change it.
 type HostReport struct {
 	Host              statement.HostName `json:"host"`
-	Readiness         *statement.Proof   `json:"readiness"` // each null until the host has reported it
+	Readiness         *statement.Proof   `json:"readiness"` // each report is null until the host has sent it
 	StandingPrivilege *statement.Proof   `json:"standing"`
 }
 
@@ -329,5 +330,5 @@ type PeerSum struct {
 
 // PeerEvents answers GET /v1/peer/events: a batch of events in order, none at the end of the log.
 type PeerEvents struct {
-	Events [][]byte `json:"events"` // each an event's bytes, in base64
+	Events [][]byte `json:"events"` // the raw bytes of each event, in base64
 }

@@ -13,13 +13,13 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// The frames of a stream, under the names that released programs use.
+// Aliases for the frame types of a watch stream, kept for programs written against earlier releases.
 type (
 	Frame      = watch.Frame
 	EndedFrame = watch.EndedFrame
 )
 
-// The limits of a stream, under the names that released programs use.
+// Aliases for the limits of a watch stream, kept for programs written against earlier releases.
 const (
 	BeatEvery = watch.BeatEvery
 	MaxFrame  = watch.MaxFrame
@@ -46,7 +46,8 @@ type Stream struct {
 	after  *uint64
 }
 
-// Watch opens the stream of frames after the log index *after, or from the beginning when after is nil.
+// Watch opens the stream of frames that follow the given audit log index. If the index is nil, the stream starts at the
+// beginning.
 func (c *Client) Watch(ctx context.Context, after *uint64) (*Stream, error) {
 	var stream *Stream
 	err := c.eachBroker(func(address string) (err error) {

@@ -17,7 +17,8 @@ import (
 
 const (
 	tempPrefix = ".tmp-"
-	// tempPattern holds a dot and ends in ~: sudo skips such names in sudoers.d, and sshd's *.conf does not match them.
+	// tempPattern contains a dot and ends in ~, so that sudo skips the file in sudoers.d and sshd's *.conf does not
+	// match it.
 	tempPattern = tempPrefix + "*~"
 )
 
@@ -26,11 +27,10 @@ const (
 // belong to that user.
 var Created = func(path string) {}
 
-// IsTemporary reports whether a file of this name is one that is being written, or that an interrupted write left
-// behind.
+// IsTemporary reports whether a file name is that of a temporary file, from a running or interrupted write.
 func IsTemporary(name string) bool { return strings.HasPrefix(name, tempPrefix) }
 
-// Write replaces path by data and returns once that is on the disk.
+// Write replaces the file's content with data, and returns once the change is on disk.
 func Write(path string, data []byte, mode fs.FileMode) error {
 	if err := WriteNoDirSync(path, data, mode); err != nil {
 		return err
@@ -46,7 +46,8 @@ func WriteOwned(path string, data []byte, mode fs.FileMode, uid, gid int) error 
 	return SyncDir(filepath.Dir(path))
 }
 
-// WriteNoDirSync is Write without the directory's sync: the caller calls SyncDir once for all that it writes there.
+// WriteNoDirSync is like Write, but does not sync the directory. The caller calls SyncDir once after writing all its
+// files.
 func WriteNoDirSync(path string, data []byte, mode fs.FileMode) error {
 	return replace(path, bytesOf(data), mode, nil)
 }

@@ -27,14 +27,14 @@ const MaxSize = 1 << 40
 type Checkpoint struct {
 	Deployment statement.Hash
 	statement.LogHead
-	State statement.Hash // digest of the state that these leaves lead to
+	State statement.Hash // digest of the state after these events
 }
 
 // Signed is a checkpoint that a broker signed.
 type Signed struct {
 	Checkpoint
 	Broker statement.BrokerName
-	Text   []byte // the signed note, whole
+	Text   []byte // the complete signed note
 }
 
 // origin is the checkpoint's first line and the name of every key that may sign it.

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Errors for two heads, or a head and its tiles, that contradict each other; test with errors.Is.
+// Errors for two tree heads that contradict each other, or for tiles that contradict their tree head. Test with
+// errors.Is.
 var (
 	ErrForked = errors.New("the audit log was rewritten: two signed checkpoints contradict each other")
 	ErrShrunk = errors.New("the audit log has become shorter")
@@ -26,8 +27,9 @@ const (
 	HintSnapshot = "if the brokers went back to a snapshot, an operator must " + HintRestore + " --despite TEXT"
 )
 
-// Extends checks that the newer tree begins with the older one, by tiles that the newer head authenticates. ErrShrunk,
-// ErrForked and ErrForged are the broker's fault and name the sizes; any other error is the source's.
+// Extends checks that the newer tree begins with the older tree, using tiles that it verifies against the newer root.
+// ErrShrunk, ErrForked and ErrForged mean that the broker is at fault, and include the sizes. Any other error comes
+// from the source.
 func Extends(source Source, older, newer statement.LogHead) error {
 	switch {
 	case newer.Size < older.Size:

@@ -17,7 +17,7 @@ type Pauses struct {
 	failures int
 }
 
-// After returns the pause that follows the given number of earlier pauses: First for 0.
+// After returns the pause that follows the given number of earlier pauses. After(0) is p.First.
 func (p Pauses) After(earlier int) time.Duration {
 	pause := p.First
 	for ; earlier > 0 && pause < p.Max; earlier-- {

@@ -74,7 +74,7 @@ func ReadSigned(path string) ([]byte, error) {
 		return head, err
 	}
 
-	ascii := bytes.ReplaceAll(head, []byte{0}, nil) // PowerShell saves UTF-16
+	ascii := bytes.ReplaceAll(head, []byte{0}, nil) // drop zero bytes, because PowerShell saves files as UTF-16
 	if bytes.Contains(ascii, []byte(`"payload"`)) {
 		return readRest(head, file, maxSigned)
 	}

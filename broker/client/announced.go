@@ -107,8 +107,9 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom
 	return nil
 }
 
-// refuseWhileBehind explains a verification error if the brokers already use a revision whose delay has not ended on
-// this client, so that other users sign under a revision that is unknown here. Otherwise it returns nil.
+// refuseWhileBehind explains a verification error that is caused by a delayed revision. If the brokers already use a
+// revision that is still waiting on this client, other users' messages name a revision that is unknown here. In any
+// other case it returns nil.
 func (c *Client) refuseWhileBehind(id string, err error) error {
 	a := c.announced
 	if a == nil || !a.InForce {

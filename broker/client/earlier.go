@@ -47,7 +47,7 @@ type EarlierReport struct {
 	What     statement.ReportWhat `json:"what"`
 	Account  statement.Account    `json:"account,omitzero"`
 	Text     string               `json:"text"`
-	Verified bool                 `json:"verified"` // a host of the grant signed it
+	Verified bool                 `json:"verified"` // one of the grant's hosts signed the report
 }
 
 // Earlier returns what the requester did under the same role before. The error is of kind Missing if the brokers are
@@ -99,8 +99,8 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 	return e
 }
 
-// withLastCommands drops all but the most recent sudo commands. Older commands arrive when they share a batch with
-// those.
+// withLastCommands drops all but the most recent sudo commands. Brokers also send older commands if they are in the
+// same batch as a recent command.
 func withLastCommands(reports []EarlierReport) []EarlierReport {
 	var kept []EarlierReport
 	commands := 0
@@ -116,8 +116,8 @@ func withLastCommands(reports []EarlierReport) []EarlierReport {
 	return kept
 }
 
-// proveOutline verifies a grant proof, which must be for the same user and role as like, and overwrites the outline's
-// fields with the verified values.
+// proveOutline verifies a grant proof, and overwrites the outline's fields with the verified values. The grant must
+// have the same user and role as the given request.
 func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request) (none hostverify.Grant, err error) {
 	r, err := c.VerifyDossier(d)
 	switch {

@@ -17,7 +17,7 @@ type openedEnrolment struct {
 	claim  hostverify.Claim
 	err    error               // why the proof is not a valid enrolment
 	policy statement.PolicyRef // the revision that the host's token refers to
-	index  int                 // the proof's position in the list passed to open
+	index  int                 // the proof's position in the list passed to openedEnrolments.open
 }
 
 func openEnrolment(proof statement.Proof) openedEnrolment {
@@ -29,9 +29,9 @@ func openEnrolment(proof statement.Proof) openedEnrolment {
 // openedEnrolments caches the results of openEnrolment. One command reads the hosts several times, and there may be far
 // more of them than fit in the cache of package statement.
 type openedEnrolments struct {
-	mu      sync.Mutex // guards the other fields; held for the whole of open
+	mu      sync.Mutex // guards the other fields; held while the open method runs
 	byHash  map[statement.Hash]openedEnrolment
-	longest int // length of the longest list so far; byHash holds at most three times this
+	longest int // length of the longest list so far; the cache holds at most three times as many entries
 }
 
 // open calls openEnrolment for each proof in parallel. The result is sorted by the tokens' policy revisions, so that

@@ -57,7 +57,9 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	progress := hoststore.Progress{Revision: c.chain.Ref().Revision, Position: answer.Position, Version: answer.Version,
 		IsLarge: answer.Enrolled > api.SmallFleet}
 	if !answer.Version.IsZero() {
-		progress.Position.Index = 0 // the version reveals every host change, so avoid a save for each unrelated event
+		// The list's version already reveals every host change, so drop the index to avoid a save after each unrelated
+		// event.
+		progress.Position.Index = 0
 	}
 
 	missedChanges := c.mayHaveMissedChanges(saved.Progress, answer)
@@ -67,7 +69,7 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	}
 
 	shown := partOfList(filter, answer)
-	if answer.Enrolled > 0 { // otherwise the broker could not search, or hides the hosts from this user
+	if answer.Enrolled > 0 { // zero means that the broker could not search, or hides the hosts from this user
 		shown.progress = progress
 	}
 	if errors.Is(err, api.ErrCannotSearch) || (err == nil && needsAll) {
@@ -112,7 +114,7 @@ func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, misse
 
 	stale := hoststore.Rejected.All(store)
 	if len(stale) > api.SmallFleet && saved.Progress.Revision == doc.Revision {
-		clear(stale) // too many to try in every command
+		clear(stale) // there are too many rejected hosts to fetch them again in every command
 	}
 	for _, name := range answer.Changed {
 		if saved.Listed > 0 || hasSeen(store, string(name)) {

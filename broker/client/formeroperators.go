@@ -30,7 +30,7 @@ const maxTokenAhead = 5 * broker.MaxAhead
 // hasNewUnpinnedKey reports whether an operator has left without pins since the full host list was last fetched, in
 // which case it must be fetched again.
 func (c *Client) hasNewUnpinnedKey(saved hoststore.State) bool {
-	listed := max(saved.Listed, saved.Progress.Revision) // the last search already checked the revisions up to its own
+	listed := max(saved.Listed, saved.Progress.Revision) // the last search already checked all revisions up to saved.Progress.Revision
 	if len(c.chain.Spans(listed, policy.TopicAdmins, policy.TopicPins)) < 2 {
 		return false
 	}
@@ -71,7 +71,7 @@ var errNotPinned = fmt.Errorf("%w; if it is genuine, ask an operator to remove t
 // operator left.
 func (m *hostMerge) checkNewStatement(w signedByOperator) error {
 	listed := m.chain.Ref().Revision
-	if m.shown.isWhole { // only a whole list may bring a former operator's hosts
+	if m.shown.isWhole { // a former operator's hosts are accepted only from a full host list
 		listed = min(listed, m.state.Listed)
 	}
 	switch backing := w.backing(m.chain); {
@@ -152,9 +152,9 @@ func domainOf(name string) string {
 	return domain
 }
 
-// Pins returns, for each former operator's key, pins for the enrolments and removals that the brokers list as signed by
-// it. It fails if this client distrusts one of those hosts, because neither choice is safe: a pin makes every client
-// trust the host, and a missing pin makes every client drop it.
+// Pins returns pins for the enrolments and removals that each former operator's key has signed, as listed by the
+// brokers. It fails if this client distrusts one of those hosts, because neither choice is safe: a pin makes every
+// client trust the host, and a missing pin makes every client drop it.
 func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
 	found, err := c.FindHosts(ctx, api.HostFilter{})
 	if err != nil {

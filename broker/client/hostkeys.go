@@ -100,8 +100,8 @@ func (k keyClaims) rivalOf(h Host) statement.HostName {
 	return ""
 }
 
-// wasFirst reports whether the pool host h claimed a key before other did. Only h's enrolment can date its claim, not
-// its later reports, because brokers accept backdated reports.
+// wasFirst reports whether the pool host h claimed a key before the other host did. Only h's enrolment can date its
+// claim, not its later reports, because brokers accept backdated reports.
 func (k keyClaims) wasFirst(h, other Host, key statement.Key) bool {
 	isReported := !slices.Contains(other.Enrolment.HostKeys, key)
 	if other.Token.Pool == "" && (!isReported || shareAddress(h, other)) {
@@ -110,7 +110,7 @@ func (k keyClaims) wasFirst(h, other Host, key statement.Key) bool {
 	if isKnown := k.wasKnown(h, key); isKnown != k.wasKnown(other, key) {
 		return isKnown
 	}
-	if other.Token.Pool == "" && slices.Contains(ipsOf(other), netip.Addr{}) { // other's DNS name may resolve to h's address
+	if other.Token.Pool == "" && slices.Contains(ipsOf(other), netip.Addr{}) { // the other host's DNS name may resolve to h's address
 		return false
 	}
 
@@ -136,7 +136,7 @@ func shareAddress(a, b Host) bool {
 
 // ipsOf returns a host's IP addresses. A DNS name yields the zero address. Pool hosts never have DNS names.
 func ipsOf(h Host) (ips []netip.Addr) {
-	if len(h.Token.Addresses) == 0 { // ssh resolves the host's name in DNS
+	if len(h.Token.Addresses) == 0 { // without addresses, ssh resolves the host's name in DNS
 		return []netip.Addr{{}}
 	}
 	for _, address := range h.Token.Addresses {

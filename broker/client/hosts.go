@@ -12,7 +12,7 @@ import (
 // Host is an enrolled host, as described by an operator's token and the host's own signed enrolment. No field relies on
 // trusting a broker.
 type Host struct {
-	Token     statement.HostToken // with the addresses and labels that the host has under the current policy
+	Token     statement.HostToken // the host's token, with addresses and labels updated to the current policy
 	Enrolment statement.Enrolment // what the host signed
 	Keys      []statement.Key     // the SSH host keys, from the enrolment or the host's newest report
 
@@ -20,7 +20,7 @@ type Host struct {
 	verified    hostverify.Host
 	proof       statement.Proof  // the signed enrolment
 	report      *statement.Proof // the newest report of the host's SSH keys, or nil
-	sequence    uint64           // the sequence number of report
+	sequence    uint64           // the sequence number of the newest key report
 	removal     *statement.Proof // an operator's signed removal of this machine; nil while it is enrolled
 }
 

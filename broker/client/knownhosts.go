@@ -28,7 +28,8 @@ func (c *Client) saveMovedHosts() {
 	state := store.State()
 	store.Close()
 	if !state.ChangedAt.IsZero() && len(movedHosts(state, c.chain.Current())) > 0 {
-		_, _ = c.verifyHosts(context.Background(), hostAnswer{}) // the next reader reports any damage
+		// Errors are ignored, because the next read of the store reports any damage.
+		_, _ = c.verifyHosts(context.Background(), hostAnswer{})
 	}
 }
 

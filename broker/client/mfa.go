@@ -46,7 +46,8 @@ func canMeetDemands(doc *policy.Document, person statement.Person, role policy.R
 	return role.SignIn == "" && !asFactor
 }
 
-// possibleNeeds returns needs without the listed approvers who cannot meet the role's SSO requirements.
+// possibleNeeds returns a copy of the missing approvals that omits approvers who cannot meet the role's SSO
+// requirements.
 func possibleNeeds(doc *policy.Document, name statement.RoleName, needs []broker.Need) []broker.Need {
 	role := doc.Roles[name]
 	possible := slices.Clone(needs)

@@ -53,7 +53,7 @@ func (c *Client) For(person statement.Person) *Client {
 	return other
 }
 
-// DraftSession drafts the message that lets this client read as the user for life seconds.
+// DraftSession drafts the message that lets this client read as the user for the given time.
 func (c *Client) DraftSession(life statement.Seconds) (Draft, error) {
 	head, err := c.Head(statement.KindSession, life)
 	if err != nil {

@@ -54,9 +54,9 @@ func Join(config Config, file []byte) (*Client, error) {
 type origin int
 
 const (
-	fromBrokers origin = iota // the brokers use it; this client adopts it once its delay is over
-	fromFile                  // a file being published; the brokers will announce it first
-	fromPerson                // handed out by a user who vouches that it is in effect
+	fromBrokers origin = iota // the brokers use the revision; this client adopts it once its delay is over
+	fromFile                  // the revision is in a file that is being published; the brokers will announce it first
+	fromPerson                // a user handed out the revision, and vouches that it is in effect
 )
 
 // Adopt applies and saves policy revisions without waiting for their delays. They must come from a trusted user, who
@@ -87,7 +87,7 @@ func (c *Client) followBrokers(ctx context.Context) error {
 			return err
 		}
 		if len(shown.Policies) < 2 && shown.Announced == nil {
-			c.announced = nil // a restore drops an announcement
+			c.announced = nil // the brokers no longer announce a revision, as after a restore
 		}
 		return c.noteAnnounced(shown.Announced, false, shown.AnnouncedFrom)
 	}

@@ -54,8 +54,8 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	return chain.Ref(), filed, err
 }
 
-// publish submits the revision that follows before. The result is non-nil if the revision must wait for its delay at
-// the brokers.
+// publish submits the revision that follows the given chain. The result is non-nil if the revision must wait for its
+// delay at the brokers.
 func (c *Client) publish(ctx context.Context, before policy.Chain, proof statement.Proof) (*Announced, error) {
 	brokers, err := c.brokers()
 	if err != nil {
@@ -107,9 +107,9 @@ func (c *Client) publishedPart(ctx context.Context, chain policy.Chain) (uint64,
 	return 1, nil
 }
 
-// CheckNotTaken returns an error if the brokers have published a revision other than next as the successor of before.
-// Call it before signing, because the client's own chain may be behind: it omits a revision whose delay is still
-// running, or that it cannot read.
+// CheckNotTaken returns an error if the brokers have already published a successor to the given chain, and that
+// revision does not have the given hash. Call it before signing, because the client's own chain may be behind: it omits
+// a revision whose delay is still running, or that the client cannot read.
 func (c *Client) CheckNotTaken(ctx context.Context, before policy.Chain, next statement.Hash) error {
 	theirs, err := c.published(ctx, before.Ref().Revision+1)
 	if theirs == nil || theirs.Hash() == next {
@@ -118,7 +118,8 @@ func (c *Client) CheckNotTaken(ctx context.Context, before policy.Chain, next st
 	return taken(before, *theirs)
 }
 
-// taken returns the error for a revision that cannot follow before, because the brokers have published theirs instead.
+// taken returns the error for a revision that cannot be published, because the brokers already have another revision
+// with its number.
 func taken(before policy.Chain, theirs statement.Proof) error {
 	revision := before.Ref().Revision + 1
 	var early *policy.Announced
@@ -135,7 +136,7 @@ func taken(before policy.Chain, theirs statement.Proof) error {
 	}
 }
 
-// extended appends to a chain those of the revisions that it does not have yet.
+// extended returns the chain with the given revisions appended, skipping any that it already has.
 func extended(chain policy.Chain, proofs []statement.Proof) (policy.Chain, error) {
 	chain, err := chain.Extend(proofs, policy.Chain.Adopt)
 	if fork, isFork := errors.AsType[*policy.Fork](err); isFork {

@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Programs written against 0.2.0 call these as methods of the document that Client.Policy returns.
+// Programs written against 0.2.0 call these functions as methods of policy.Document, so register them with package
+// policy.
 func init() {
 	policy.Released.Warnings = lint.Risks
 	policy.Released.Alert = alert.Setting

@@ -28,8 +28,9 @@ type Request struct {
 	Decisions []Decision       // the oldest first
 	Needs     []broker.Need    // approvals that are missing
 	Grant     *broker.Grant    // nil unless the request was granted
-	Invalid   error            // why it cannot become a grant, apart from missing approvals
-	// Under is the current policy revision, or for an ended grant a revision that allowed it, with SignedIn applied.
+	Invalid   error            // why the request cannot become a grant, apart from missing approvals
+	// Under is the policy that applies to this request, including the requester's SSO login. It is the current revision
+	// or, for an ended grant, a revision that allowed the grant.
 	Under        *policy.Document
 	AwaitsBroker bool // the signed messages suffice for a grant, but the broker requires more
 
@@ -39,7 +40,7 @@ type Request struct {
 	GrantView api.GrantView
 
 	filed     *uint64        // the request's index in the audit log, if this client submitted it
-	granted   *api.GrantView // what brokers answered to the request, if it needed no approval; not verified yet
+	granted   *api.GrantView // the unverified grant that the brokers returned, if the request needed no approval
 	grantedAt time.Time
 }
 
@@ -47,7 +48,7 @@ type Request struct {
 type Decision struct {
 	statement.Decision
 	Signer statement.Signer
-	Counts bool // under Request.Under, the user was allowed to decide this request at that time
+	Counts bool // the policy in Request.Under allowed the user to decide this request at that time
 
 	SignedIn *policy.SignIn // the claims of the decision's verified SSO token, or nil
 	// Unverified says why this client cannot verify the decision's token. If it is set, anybody could have forged the

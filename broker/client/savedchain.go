@@ -18,8 +18,8 @@ import (
 // rest from the brokers.
 const chainFile = "chain"
 
-// verifiedFiles each hold the stamp of chainFile and the whole verified history. There are two, so that damage to one
-// never takes the client back to an older revision.
+// Each of the verifiedFiles holds the whole verified history, with the size and time of chainFile. There are two files,
+// so that damage to one never takes the client back to an older revision.
 var verifiedFiles = []string{"chain.verified", "chain.verified.copy"}
 
 // outdatedFile marks that chainFile lacks revisions, and so cannot stand in for lost verifiedFiles. It is written after

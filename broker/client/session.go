@@ -77,7 +77,7 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 	reader.Session = &session.Session
 	reader.Signer, err = ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(session.Seed))
 	if head.SignIn.IsZero() {
-		reader.Until = session.until - api.ReadLife // the broker's clock may be ahead
+		reader.Until = session.until - api.ReadLife // stop using the session early, because the broker's clock may be ahead
 		if !key.SecurityKey() {
 			reader.After = c.readerWith(signer)
 		}
@@ -112,8 +112,9 @@ func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 	return true
 }
 
-// session returns a session key for reads. If saves is set, it reuses the key in the session file while that is valid,
-// and saves a new key there. If the file cannot be written, each command signs its own session.
+// session returns a session key for reads. If the saves argument is true, it reuses the key in the session file while
+// that key is valid, and otherwise saves a new key there. If the file cannot be written, each command signs its own
+// session.
 func (c *Client) session(ctx context.Context, head statement.Head, own statement.Key, saves bool) (sessionKey, error) {
 	if !saves {
 		return c.newSession(ctx, head)

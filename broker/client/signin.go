@@ -33,7 +33,7 @@ type ownSignIn struct {
 	SignIn
 	under   statement.PolicyRef
 	says    *policy.SignIn   // the token's claims; nil if err is set
-	view    *policy.Document // the policy with those claims applied
+	view    *policy.Document // the policy with the token's claims applied
 	err     error            // why the revision does not accept the token
 	signer  ssh.Signer       // the signer for Key, cached once it is found
 	refused bool             // brokers refused the session, so the user continues with a listed key

@@ -24,7 +24,7 @@ type SignInError struct{ Need SignInNeed }
 
 func (*SignInError) Error() string { return "an SSO login is required" }
 
-// LoginCommand returns the command that gives the user an SSO session that meets need.
+// LoginCommand returns the command that gives the user an SSO session with the given requirements.
 func (c *Client) LoginCommand(need SignInNeed) string {
 	command := "pim-ssh login"
 	if need.Issuer != "" && len(c.PeoplesIssuers()) > 1 {
@@ -180,8 +180,8 @@ func (c *Client) isAmong(names []policy.Name) bool {
 	return s != nil && len(s.Groups) > 0
 }
 
-// suggestSignIn returns the refusal with a login hint if names include a group of an identity provider that the listed
-// user could log in with, but has not. Otherwise it returns nil.
+// suggestSignIn adds a login hint to the refusal if an SSO login could help, and otherwise returns nil. A login could
+// help if the names include a group of an identity provider where the user has a subject but no session.
 func (c *Client) suggestSignIn(names []policy.Name, refusal *broker.Error) error {
 	s := c.actingSignIn()
 	for _, group := range policy.DirectoryGroups(names) {
@@ -205,7 +205,7 @@ func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.S
 		enough := c.chain.Current().Decides(me, r.Role, age)
 		if !approves {
 			enough = broker.MayRevoke(c.chain.Current(), me, r.Role)
-		} else if len(r.Needs) > 0 { // the approvals that the user can give by name may already be complete
+		} else if len(r.Needs) > 0 { // the part of the quorum that lists the user by name may already be complete
 			enough = slices.ContainsFunc(r.Needs, func(n broker.Need) bool { return slices.Contains(n.From, me) })
 		}
 		if enough || !c.isAmong(role.ApproverNames()) {
@@ -305,8 +305,8 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 	return s
 }
 
-// CheckListedKey returns an error unless the client signs with a key that the policy lists. what names the action that
-// requires one.
+// CheckListedKey returns an error unless the client signs with a key that the policy lists. The argument names the
+// action that requires such a key.
 func (c *Client) CheckListedKey(what string) error {
 	s := c.actingSignIn()
 	if !s.ProvidersWord() {

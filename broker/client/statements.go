@@ -36,7 +36,8 @@ func (c *Client) NewRequest(name statement.RoleName, hosts ...statement.HostName
 		Expires: head.Created.Add(role.Pending)}, err
 }
 
-// noSuchRole is the error for an unknown role. If the name is that of an account, it names the roles that give it.
+// noSuchRole returns the error for an unknown role. If the user typed an account name instead, the error lists the
+// roles that give that account.
 func (c *Client) noSuchRole(name statement.RoleName, names []statement.HostName) error {
 	hosts := make([]broker.Host, len(names))
 	for i, host := range names {
@@ -136,7 +137,8 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		named := statement.Certificate{Head: head, Grant: string(r.GrantID()), Key: key}
 		answer, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request))
 		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil &&
-			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 { // only our key is new
+			// The response is enough if no other key was added in the meantime.
+			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 {
 			*r, err = c.verifyGrant(ctx, *answer.Granted, named.Grant)
 			r.GrantView.Certificates = slices.Concat(earlier, r.GrantView.Certificates)
 		} else if err == nil {
@@ -212,8 +214,8 @@ type PayloadSigner interface {
 // SignWith returns a client that signs messages with the named key from Config.Keys. Reads are signed as before.
 func (c *Client) SignWith(key string) *Client { return &Client{shared: c.shared, key: key} }
 
-// Head returns the head for a new message from the user under the current policy, valid for life from now. It includes
-// their SSO token if the message needs it.
+// Head returns the head for a new message from the user under the current policy, with the given lifetime. The head
+// includes the user's SSO token if the message needs it.
 func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(c.config.Random, nonce); err != nil {
@@ -255,7 +257,7 @@ func (c *Client) file(ctx context.Context, proof statement.Proof) (api.Answer, e
 }
 
 // Sign signs a message with the user's key. It validates the message before it looks for a key. If the policy requires
-// stewards or operators to use a security key for this message, it does so regardless of touch.
+// stewards or operators to sign this message with a security key, Sign uses one whatever the touch argument says.
 func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (statement.Proof, error) {
 	head := body.Header()
 	switch mfa.RequiredOfAdmin(c.Policy(), body) {

@@ -21,7 +21,7 @@ import (
 type Tap struct {
 	AuthenticatorData []byte
 	ClientData        []byte // clientDataJSON
-	Signature         []byte // in DER
+	Signature         []byte // DER-encoded
 }
 
 // Where the fields of authenticator data begin. The hash of the relying party is first.

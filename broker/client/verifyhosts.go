@@ -43,12 +43,12 @@ type hostMerge struct {
 	store  *hoststore.Store
 	state  hoststore.State
 	shown  hostAnswer
-	opened []*openedEnrolment // the enrolments of the hosts in shown
+	opened []*openedEnrolment // the decoded enrolments of the hosts in the broker's answer
 
-	covered map[statement.HostName]bool // the names that a partial answer covers; see covers
+	covered map[statement.HostName]bool // the names that a partial answer would list if they were enrolled
 	saved   savedHosts                  // the saved hosts that the answer may change or contradict
-	before  hostsByName                 // the hosts in saved that still verify
-	known   hostsByName                 // a copy of before, with the answer applied
+	before  hostsByName                 // the saved hosts that still verify
+	known   hostsByName                 // the saved hosts after the broker's answer has been applied
 	listed  map[statement.HostName]bool // the known hosts that the answer lists
 
 	hasNewRemoval bool
@@ -279,7 +279,7 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 		case err != nil:
 			m.reject(ignoredHost, name, explainRefusedHost(err, unfetched))
 			if seen && (errors.Is(err, hostverify.ErrNotPinned) || (older.Token.Pool != "" && isSameIdentity)) {
-				m.listed[name] = true // what was verified before stays valid
+				m.listed[name] = true // keep the host as it was verified earlier
 			}
 		case hoststore.Removals.Get(m.store, enrolment.Identity) != nil:
 			m.reject(ignoredHost, name, wasRemoved)
@@ -297,7 +297,8 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 	}
 
 	if len(unpinned) > 0 {
-		knewFleet := len(m.before) > 0 && (m.state.Listed > 0 || m.state.KnewFleet) // hosts from searches alone do not count
+		// The client knew the fleet only if it has fetched a full list, and not just search results.
+		knewFleet := len(m.before) > 0 && (m.state.Listed > 0 || m.state.KnewFleet)
 		limits := limitsBy(m.known, knewFleet)
 		for _, host := range unpinned {
 			m.addOperatorsHost(host, limits)
@@ -306,7 +307,8 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 	m.addPoolHosts(pooled)
 }
 
-// explainRefusedHost adds the next step, or why a provider's keys may be missing.
+// explainRefusedHost adds advice to the error about a refused host, or the reason why an identity provider's keys are
+// missing.
 func explainRefusedHost(err, unfetched error) error {
 	switch {
 	case errors.Is(err, hostverify.ErrNotPinned):

@@ -56,17 +56,17 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 // Changes signals when something that concerns the user may have changed. The broker's event stream is not trusted: it
 // only prompts the caller to fetch and verify again.
 type Changes struct {
-	Others bool // also signal other users' activity, of which brokers reveal only that the log has grown
+	Others bool // also signal other users' activity, which brokers reveal only as growth of the audit log
 
 	client    *Client
 	after     *uint64     // the log index after which the stream resumes
-	stream    *api.Stream // nil while none is open
+	stream    *api.Stream // nil while no stream is open
 	skipOld   bool        // ignore events until the first heartbeat
 	reached   uint64      // how far the log had grown when the caller last looked
 	lookAgain time.Time
 }
 
-// Changes watches the user's events after a log index, or from now on if after is nil.
+// Changes watches the user's events after the given audit log index. With a nil index, it watches from now on.
 func (c *Client) Changes(after *uint64) *Changes {
 	return &Changes{client: c, after: after, skipOld: after == nil, lookAgain: c.config.Now().Add(time.Minute)}
 }

@@ -2,7 +2,8 @@ package event
 
 import "pim-ssh/broker"
 
-// StartCheck holds the checks that the broker which proposed a Tick made for a scheduled grant that is due to start.
+// StartCheck holds the results of the checks on a scheduled grant that is due to start. The broker that proposes the
+// Tick command makes these checks.
 type StartCheck struct {
 	Grant  broker.GrantID        `json:"grant"`
 	Checks broker.ProposerChecks `json:"judged"`

@@ -5,7 +5,7 @@ import (
 )
 
 // Spender identifies who is charged against a daily budget of audit log bytes: a host, or a user or workload with one
-// particular key or SSO login. From rules 7, the refused enrolments of one host or pool have a budget too.
+// particular key or SSO login. From rules version 7, the refused enrolments of one host or pool have a budget too.
 type Spender struct {
 	Host   statement.HostName `json:"host,omitzero"`
 	Person statement.Person   `json:"person,omitzero"`
@@ -24,10 +24,10 @@ func (s Spender) IsEnrolments() bool { return s.Host == "" && s.Person == "" }
 type BudgetSpent struct {
 	Header  `json:",embed"`
 	Spender `json:",embed"`
-	Bytes   int64          `json:"bytes"` // the budget or the ceiling
+	Bytes   int64          `json:"bytes"` // the size of the budget or hard limit that was reached
 	Until   statement.Time `json:"until"` // the end of the day
-	// Ceiling (from rules 7) means that most of the host's reports are refused for the rest of the day, which leaves a
-	// gap.
+	// Ceiling means that the host reached its hard daily limit. Most of its reports are refused for the rest of the
+	// day, which leaves a gap. It is set from rules version 7.
 	Ceiling bool `json:"ceiling,omitzero"`
 }
 

@@ -4,7 +4,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// DiskFilling records that a broker expects its disk to be full soon, as reported by the leader. It needs rules 6.
+// DiskFilling records that a broker expects its disk to be full soon, as reported by the leader. It needs rules version
+// 6.
 type DiskFilling struct {
 	Header `json:",embed"`
 	Room   `json:",embed"`

@@ -21,7 +21,7 @@ import (
 
 const (
 	atOnce  = 8             // how many files are read or written in parallel
-	maxFile = 1<<31 - 1<<20 // bytes, compressed or not; fits an int on every platform
+	maxFile = 1<<31 - 1<<20 // file size limit in bytes, compressed or not; fits in an int on every platform
 )
 
 // limitOf returns the size limit of a file in bytes, which applies both before and after decompression.
@@ -42,7 +42,7 @@ type Archive struct {
 	chain   policy.Chain
 	periods []Period          // oldest first; without gaps unless Open returned Damage
 	links   map[int]*links    // cache of linksOf, by period number
-	kept    map[uint64][]byte // events from the snapshots of the lost periods in links, by index
+	kept    map[uint64][]byte // events that survive in the snapshots of lost periods, by index; filled along with the links cache
 }
 
 // Damage is an error that lists the files of an archive that are altered, truncated or missing.
@@ -56,7 +56,7 @@ func (d Damage) Error() string {
 	return fmt.Sprintf("%v (and %d more)", d[0], len(d)-1)
 }
 
-// Is reports whether the first fault has the cause.
+// Is reports whether the first fault matches the given error.
 func (d Damage) Is(cause error) bool { return errors.Is(d[0], cause) }
 
 func (d Damage) orNil() error {
@@ -150,7 +150,8 @@ func (a *Archive) Periods() []Period { return slices.Clone(a.periods) }
 // Newest returns the newest period; the zero Period if there is none.
 func (a *Archive) Newest() Period { return a.Within(audit.MaxSize) }
 
-// Within returns the newest period that is wholly in the first size events; the zero Period if none is.
+// Within returns the newest period that ends at or before the given audit log size, or the zero Period if there is
+// none.
 func (a *Archive) Within(size uint64) Period {
 	for _, p := range slices.Backward(a.periods) {
 		if p.Size <= size {
@@ -237,8 +238,8 @@ func (a *Archive) Carryover(ctx context.Context, p Period) (*carryover.Carryover
 	return p.parseCarryover(data, p.file(carryoverFile))
 }
 
-// parseCarryover parses the period's archive snapshot. If that does not match the manifest, it reports the file named
-// by blamed as damaged.
+// parseCarryover parses the period's archive snapshot. If the snapshot does not match the manifest, the file in the
+// blamed argument is reported as damaged.
 func (p Period) parseCarryover(data []byte, blamed string) (*carryover.Carryover, error) {
 	c, err := carryover.Parse(data)
 	if err != nil {

@@ -22,8 +22,7 @@ type Ends struct {
 	Sizes []uint64 // the size of the audit log at the end of each period, ascending
 }
 
-// NewEnds returns an Ends that starts at the event with index first. No period will end with an event later than
-// latest.
+// NewEnds returns an Ends that starts at the given event index. No period will end after the given time.
 func NewEnds(first uint64, latest statement.Time) *Ends { return &Ends{first: first, latest: latest} }
 
 // Add considers the next event as the end of a period.

@@ -32,16 +32,16 @@ type thread struct {
 type links struct {
 	From     statement.Time                  `json:"from"` // From and Until cover the threads in threadsFile
 	Until    statement.Time                  `json:"until"`
-	Threads  []*thread                       `json:"threads"`  // the threads that are not in threadsFile, by first event
+	Threads  []*thread                       `json:"threads"`  // the threads that are not in threadsFile, sorted by their first event
 	Policies []uint64                        `json:"policies"` // indexes of the PolicyAdopted events
 	Keys     []uint64                        `json:"keys"`     // indexes of the ProviderKeysChanged events
-	Terms    map[statement.HostName][]uint64 `json:"terms"`    // the events by which a host joined and left
+	Terms    map[statement.HostName][]uint64 `json:"terms"`    // the indexes of the events in which each host joined or left
 }
 
 // indexer makes a period's index.
 type indexer struct {
 	all      []*thread
-	newest   map[string]*thread // by id
+	newest   map[string]*thread // the newest thread with each id
 	links    links
 	filed    map[string]filing
 	enrolled map[statement.HostName]uint64 // the index of each host's latest enrolment

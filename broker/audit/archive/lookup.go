@@ -10,13 +10,15 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns the sorted indexes of the events before end that a lookup needs, except for the range from l.First
-// to l.End. These are all events of each request or break-glass session that has the lookup's id, or that was open or
-// had an event in the lookup's time range, plus the enrolments and policies needed to interpret them. It ignores the
-// lookup's user and role. end must be the end of a period.
+// EventsFor returns the sorted indexes of the archived events that a lookup needs, apart from the range l.First to
+// l.End. It searches up to the end argument, which must be the end of a period.
 //
-// The brokers know best what was still open after end. So for a lookup that begins there, it returns only the threads
-// that begin with one of the events in named, which must be sorted.
+// A request or break-glass session matches if it has the lookup's id, or if it was open or had an event in the lookup's
+// time range. The lookup's user and role are ignored. The result has all events of each match, plus the enrolments and
+// policies needed to interpret them.
+//
+// If the lookup begins after the searched periods, the brokers know best what was still open. EventsFor then returns
+// only the threads whose first event is in the named argument, which must be sorted.
 func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, named []uint64) ([]uint64, error) {
 	s := search{Lookup: l, end: end, named: named, later: map[string]thread{}, earliest: min(l.First, end)}
 	if l.ID != "" {
@@ -195,7 +197,7 @@ func (s *search) add(indexes []uint64) {
 	}
 }
 
-// addPolicies adds the revisions that were in force from the earliest event on, up to the latest.
+// addPolicies adds the policy revisions that were in force between the earliest and the latest matching event.
 func (s *search) addPolicies(all []uint64) {
 	slices.Sort(all)
 	first, _ := slices.BinarySearch(all, s.earliest+1)

@@ -36,8 +36,8 @@ const (
 type Period struct {
 	Format     int            `json:"format"`
 	Deployment statement.Hash `json:"deployment"`
-	Number     int            `json:"number"`        // from 1 on
-	First      uint64         `json:"first"`         // the index of its first event
+	Number     int            `json:"number"`        // periods are numbered from 1
+	First      uint64         `json:"first"`         // the index of the period's first event
 	Lost       bool           `json:"lost,omitzero"` // a lost period has no bundles and no index
 
 	statement.LogHead `json:",embed"` // the audit log's size and root at the end of the period
@@ -45,7 +45,7 @@ type Period struct {
 	Until      statement.Time   `json:"until"`      // the time of the last event
 	Carryover  statement.Hash   `json:"carryover"`  // hash of the archive snapshot, as an operator signs it
 	Sums       statement.Hash   `json:"sums"`       // hash of the period's sumsFile
-	Checkpoint string           `json:"checkpoint"` // as a broker signed it
+	Checkpoint string           `json:"checkpoint"` // the checkpoint's text, exactly as a broker signed it
 	Proof      []statement.Hash `json:"proof"`      // consistency proof from LogHead to Checkpoint
 }
 

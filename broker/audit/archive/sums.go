@@ -26,7 +26,8 @@ func (s sums) encode(p Period) (text []byte) {
 	return text
 }
 
-// parseSums returns nil unless the text is the list that the manifest names, and has exactly the period's files.
+// parseSums parses a period's SHA256SUMS. It returns nil unless the text matches the hash in the manifest and lists
+// exactly the period's files.
 func parseSums(text []byte, p Period) sums {
 	s := sums{}
 	for line := range strings.Lines(string(text)) {

@@ -15,10 +15,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Verify replays the events of all periods that follow after, as verifylog.Verify does, and checks every file against
-// them. after is the zero Period, or one that the caller has verified. Verify calls each with the result for every
-// period that passes, and with a zero result for a lost period. Once a period has failed, later files are only compared
-// with their listed hashes.
+// Verify replays the events of all periods after the given period, as verifylog.Verify does, and checks every file
+// against the events. The given period must be zero or already verified. The callback gets the result for every period
+// that passes, and a zero result for a lost period. Once a period has failed, later files are only compared with their
+// listed hashes.
 //
 // The error is Damage, event.ErrUnknownVersion, or a failure to read the archive location.
 func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, verifylog.Verified)) error {

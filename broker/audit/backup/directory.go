@@ -26,15 +26,15 @@ const (
 	nextFile   = "next"
 	lockFile   = "lock"
 	partFormat = "%04d-%06d.age"
-	maxSeries  = 16 << 20 // bytes of newestFile
+	maxSeries  = 16 << 20 // size limit of newestFile in bytes
 )
 
 // ErrOtherDeployment means that another deployment already uses the backup directory.
 var ErrOtherDeployment = errors.New("it contains the backups of another deployment")
 
-// Series describes a full backup and its increments, for the writer, which cannot decrypt the parts. It is not
-// encrypted, so a restore relies on it for only two things: the last part must exist, and the operator must choose if
-// series contradict each other.
+// Series describes a full backup and its increments. The writer needs this description because it cannot decrypt the
+// parts. A Series is not encrypted, so a restore relies on it for only two checks: the last part must exist, and if two
+// series contradict each other, the operator must choose between them.
 type Series struct {
 	Number     int            `json:"series"`
 	Bytes      []int64        `json:"bytes"` // the size of each part
@@ -43,8 +43,8 @@ type Series struct {
 	Archived   uint64         `json:"archived"`   // how many events the first part's archive snapshot replaces
 	Checkpoint string         `json:"checkpoint"` // where the last part ends
 	Epoch      uint64         `json:"epoch"`      // the epoch of Checkpoint
-	// Replaces is the number of the oldest series that this one makes redundant: everything in the series from that
-	// number on is also in this one or in the archive.
+	// Replaces is the number of the oldest series that this series makes redundant. All events in that series and in
+	// later ones are also in this series or in the archive.
 	Replaces int `json:"replaces"`
 	// Contradicts lists the last parts of earlier series whose events the brokers lost without a restore.
 	Contradicts []string `json:"contradicts,omitempty"`
@@ -183,7 +183,7 @@ func (d *Directory) checkParts() error {
 	return nil
 }
 
-// Begin returns a series without parts, under a number that no earlier one has.
+// Begin returns a new, empty series with an unused number.
 func (d *Directory) Begin() Series {
 	number := d.Newest.Number + 1
 	if len(d.parts) > 0 {
@@ -220,7 +220,7 @@ func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*W
 	return d.load()
 }
 
-// Unneeded returns the parts of the series that the newest replaces.
+// Unneeded returns the file names of the older series that the newest series makes redundant.
 func (d *Directory) Unneeded() (names []string) {
 	for _, p := range d.parts {
 		if p.series >= d.Newest.Replaces && p.series < d.Newest.Number {

@@ -39,17 +39,17 @@ var (
 	ErrKey = errors.New("none of these keys can decrypt it")
 	// ErrDamaged means that the file was truncated or altered.
 	ErrDamaged = errors.New("it is damaged")
-	// ErrForeign means that it is another kind of file, or of another version.
+	// ErrForeign means that the file is of another kind or format version.
 	ErrForeign = errors.New("it is a different kind of file")
 )
 
 // Head is the part of a file that comes before the events. Nothing in it is verified.
 type Head struct {
-	Signed []byte               // see Kind
+	Signed []byte               // a signed checkpoint or a signed restore, depending on the file's Kind
 	From   *carryover.Carryover // replaces the archived events; nil if there are none, or if After is set
-	After  statement.LogHead    // in a later part of a series: where the part before it ends
+	After  statement.LogHead    // where the previous part of the series ends; zero in the first part
 
-	Compressed bool // implied by From and After; 0.1.0 and 0.2.0 cannot read compressed files
+	Compressed bool // implied if From or After is set; releases 0.1.0 and 0.2.0 cannot read compressed files
 }
 
 // The versions of the layout.
@@ -63,7 +63,7 @@ func (k Kind) line(version string) string { return "pim-ssh/" + string(k) + "/" 
 // Writer encrypts a file as it grows. The file is complete once Close has returned.
 type Writer struct {
 	out    *bufio.Writer
-	layers []io.WriteCloser // the writers below out, in the order in which data passes through them
+	layers []io.WriteCloser // the underlying writers, in the order in which data passes through them
 }
 
 // Write writes a complete file, to which fill adds the events.
@@ -95,7 +95,7 @@ func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Write
 		after := append(binary.BigEndian.AppendUint64(nil, head.After.Size), head.After.Root[:]...)
 		version = compressed
 		frames = append(frames, after, head.From.Bytes())
-		deflated, _ := gzip.NewWriterLevel(sealed, gzip.BestSpeed) // the level is valid
+		deflated, _ := gzip.NewWriterLevel(sealed, gzip.BestSpeed) // fails only for an invalid compression level
 		w.layers = []io.WriteCloser{deflated, sealed}
 	}
 
@@ -172,7 +172,7 @@ type reader struct {
 	in *bufio.Reader
 }
 
-// inflate reads the head of a compressed file, and inflates all that is read from now on.
+// inflate reads the head of a compressed file, and makes all later reads decompress their data.
 func (r *reader) inflate() (Head, error) {
 	inflated, err := gzip.NewReader(r.in)
 	if err != nil {

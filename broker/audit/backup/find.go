@@ -21,7 +21,7 @@ import (
 // Backup is a single backup file, or a series up to one of its parts. It is unverified until Verify succeeds.
 type Backup struct {
 	From  *carryover.Carryover // the archive snapshot; nil if the backup has every event
-	Doubt error                // why newestFile could not be read, so that a last part may be missing
+	Doubt error                // why newestFile could not be read; if set, the backup's last part may be missing
 
 	checkpoint []byte
 	paths      []string
@@ -33,7 +33,7 @@ type Backup struct {
 // BadPart is an error in one part of a series.
 type BadPart struct {
 	Name   string
-	Before string // the path of the part before it; "" for the first
+	Before string // the path of the previous part; "" if this is the first part
 	Err    error
 }
 
@@ -45,7 +45,8 @@ func (b *BadPart) Unwrap() error { return b.Err }
 
 var errMissing = errors.New("it is missing")
 
-// Find opens a backup. The path names a file, a directory for its newest series, or the last part to read of a series.
+// Find opens a backup. The path may be a single backup file, a directory or one part of a series. For a directory, Find
+// reads the newest series. For a part, it reads the series up to that part.
 func Find(path string, keys ...age.Identity) (*Backup, error) {
 	b := &Backup{keys: keys}
 	if err := b.list(path); err != nil {

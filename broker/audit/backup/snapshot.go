@@ -15,11 +15,11 @@ import (
 // Filing searches events for the operator's signed message about an archive snapshot. That message is always among the
 // events after the snapshot, so every backup contains it and a restored broker can present it.
 type Filing struct {
-	Of    *carryover.Carryover // if nil, there is nothing to check
+	Of    *carryover.Carryover // the archive snapshot; if nil, there is nothing to check
 	proof *statement.Proof
 }
 
-// See checks whether the next event has the message.
+// See checks whether the next event contains the operator's signed message about the snapshot.
 func (f *Filing) See(leaf []byte) {
 	if f.Of == nil || f.proof != nil || !event.MayBeKind(leaf, "RecordArchived") {
 		return

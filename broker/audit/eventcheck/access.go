@@ -20,18 +20,18 @@ var ErrOtherBreakglassSession = errors.New("it is the review of another session 
 
 // Access is the events of one grant or break-glass session.
 type Access struct {
-	Grant *broker.Grant // as its signed messages prove it; nil for a session
+	Grant *broker.Grant // the grant that the signed messages prove; nil for a break-glass session
 	Own   []event.Event // the events about this grant or session, in order
 
-	// Causes has the signed event that caused each event for which NeedsCause is true, and the requests that Extends
-	// needs to link the two.
+	// Causes holds the signed events that indirectly revoked the grant (see NeedsCause). It also holds the requests
+	// that the Extends function needs to link each cause to this grant.
 	Causes []event.Event
-	// LacksCauses is set for evidence folders up to 0.4.0, which have no Causes. Who caused such a revocation is then
-	// unverified.
+	// LacksCauses is set for evidence folders from releases up to 0.4.0, which have no Causes. The user behind an
+	// indirect revocation is then unverified.
 	LacksCauses bool
 }
 
-// Check calls take with each of the access's own events, and what is wrong with it, if anything.
+// Check checks each event in a.Own, and calls the take function with the event and its error, if any.
 func (a Access) Check(trust hostverify.Trust, take func(event.Event, error)) {
 	c := accessChecker{Checker: New(trust), Access: a}
 	if g := a.Grant; g != nil {

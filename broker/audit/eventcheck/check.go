@@ -29,7 +29,7 @@ type Subject struct {
 // Checker checks events in the order of the audit log.
 type Checker struct {
 	trust    hostverify.Trust
-	seen     map[any]bool                       // things that may happen only once and have happened
+	seen     map[any]bool                       // the messages and steps seen so far that must not occur twice
 	reports  map[statement.Key]statement.Report // the last report signed by each host key
 	previous event.Event
 }

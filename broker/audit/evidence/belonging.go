@@ -61,7 +61,7 @@ func Extended(e event.Event) string {
 // accessOf returns the id of the grant or break-glass session that an event claims to be about, or "".
 func accessOf(e event.Event) string {
 	switch e := e.(type) {
-	case *event.RequestFiled: // the signed bytes determine its id, whatever the broker wrote beside them
+	case *event.RequestFiled: // compute the id from the signed request, and ignore the id that the broker wrote
 		return string(broker.StemOf(e.Proof.Hash()).Grant())
 	case *event.GrantOpened:
 		return string(e.Grant.ID.Stem().Grant())
@@ -71,7 +71,7 @@ func accessOf(e event.Event) string {
 			return r.Grant
 		}
 		return summary.BreakglassID(r.Session, e.Host)
-	case *event.RequestExpired: // there was no grant
+	case *event.RequestExpired: // an expired request never became a grant
 		return ""
 	}
 	subject := summary.SubjectOf(e)

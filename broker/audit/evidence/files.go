@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Fault is what is wrong with one file. Both texts may be hostile: escape them.
+// Fault says what is wrong with one file. Both strings are untrusted, so escape them before printing.
 type Fault struct {
 	File string `json:"file"`
 	Why  string `json:"why"`
@@ -24,7 +24,7 @@ type Fault struct {
 // Damage is the error for a folder that is not an unaltered export by one of the deployment's auditors.
 type Damage struct {
 	Faults    []Fault
-	IsForeign bool // its manifest names another deployment, so no other file was compared
+	IsForeign bool // the folder's manifest names another deployment, so no other file was compared
 }
 
 func (d *Damage) Error() string {
@@ -123,7 +123,7 @@ func (f *files) note(name string, entry fs.DirEntry) {
 	}
 }
 
-// copy copies a file of at most limit bytes, and reports whether it could.
+// copy copies a file, up to the given size limit in bytes, and reports whether it succeeded.
 func (f *files) copy(to io.Writer, name string, limit int64) bool {
 	if !f.present[name] {
 		f.fault(name, "it is missing")

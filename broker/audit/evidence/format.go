@@ -34,11 +34,11 @@ const (
 // Limits of a folder.
 const (
 	maxFiles    = 500_000
-	maxList     = 64 << 20 // bytes of SHA256SUMS, and of contents.json
-	maxDocument = 4 << 20  // bytes of an event, a policy revision or the manifest
-	maxSmall    = 8 << 10  // bytes of a signature, a checkpoint or a proof
+	maxList     = 64 << 20 // size limit of SHA256SUMS and of contents.json, in bytes
+	maxDocument = 4 << 20  // size limit of an event, a policy revision or the manifest
+	maxSmall    = 8 << 10  // size limit of a signature, a checkpoint or a proof
 	maxHeld     = 1 << 30  // total bytes read into memory; recordings are streamed
-	maxFaults   = 1000     // damaged files that are named, so that a hostile folder cannot flood the output
+	maxFaults   = 1000     // at most this many damaged files are reported, so that a hostile folder cannot flood the output
 )
 
 // The files that every folder has.
@@ -93,36 +93,39 @@ type contents struct {
 	ProviderKeys []uint64       `json:"provider_keys"` // indexes of ProviderKeysChanged events
 	Accesses     []listedAccess `json:"accesses"`
 
-	// When revisions were adopted, as the auditor read it. It is set only if a revision shortened the retention.
+	// When each policy revision was adopted, according to the auditor. Set only if a revision shortened the retention
+	// of recordings.
 	Adopted verify.Adoptions `json:"adopted,omitempty"`
 	// Problems that the auditor found with the audit log or the period as a whole, and not with one grant.
 	Missing []verdict.Reason `json:"missing,omitempty"`
 }
 
 type listedAccess struct {
-	ID         string            `json:"id"`
-	Events     []uint64          `json:"events"`             // audit log indexes, ascending
-	Causes     []uint64          `json:"causes,omitempty"`   // see eventcheck.Access
+	ID     string   `json:"id"`
+	Events []uint64 `json:"events"` // audit log indexes, ascending
+	// Indexes of the events that indirectly revoked the grant; see eventcheck.Access.
+	Causes     []uint64          `json:"causes,omitempty"`
 	Removals   []int             `json:"removals,omitempty"` // host removals; they are signed, so they need no event
 	Recordings []listedRecording `json:"recordings"`
-	Holes      []verify.Remark   `json:"holes,omitempty"`    // gaps in hosts' reports, unless the folder has all reports
-	AllHosts   bool              `json:"all_hosts,omitzero"` // for a grant by label: hosts that never reported on it are included
+	Holes      []verify.Remark   `json:"holes,omitempty"` // gaps in hosts' report numbers; omitted if the folder has all reports
+	// The folder covers every host that the grant's labels selected, even hosts that never reported on the grant.
+	AllHosts bool `json:"all_hosts,omitzero"`
 
-	// LoggedUnder maps the hash of an enrolment or removal to the revision in effect when it was logged, as the auditor
-	// read it from the audit log. See hostverify.Trust.
+	// LoggedUnder gives the policy revision that was in force when each host enrolment or removal was logged, keyed by
+	// the message's hash. The auditor took these revisions from the audit log. See hostverify.Trust.
 	LoggedUnder map[statement.Hash]uint64 `json:"logged_under,omitempty"`
 }
 
 type listedRecording struct {
 	verify.Listed `json:",embed"`
-	File          int `json:"file,omitzero"` // the number for recordingFile; 0 if no broker had a chunk
+	File          int `json:"file,omitzero"` // N in the file name recordings/N.jsonl; 0 if no broker had a chunk
 }
 
 // isHole reports whether a remark is about a gap in a host's report numbers. Finding such gaps needs all of the host's
 // reports, including those about other users.
 func isHole(r verify.Remark) bool { return r.Kind == verify.ReportsMissing && r.From != 0 }
 
-// sums has the hash of each file by its name. Its text is that of sha256sum(1).
+// sums maps file names to hashes. It is encoded in the format of sha256sum(1).
 type sums map[string]statement.Hash
 
 func (s sums) encode() []byte {

@@ -45,7 +45,7 @@ func (a *Access) remark(kind verify.Kind, format string, args ...any) {
 func (f *Folder) judge(listed listedAccess) *Access {
 	a := &Access{dir: f.files.fs, files: map[recordingKey]string{}}
 	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied,
-		// The auditor supplied these; see Verdict.Limits.
+		// The next three values come from the auditor and cannot be verified; see Verdict.Limits.
 		Adopted: f.contents.Adopted, LoggedUnder: listed.LoggedUnder, AllHosts: listed.AllHosts}
 
 	var own []event.Event
@@ -168,7 +168,7 @@ func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, c
 		a.say("The policy required no approval.")
 	}
 
-	// This drops nothing; it only collects the approvals.
+	// DropApprovals is used here only to list the approvals; the callback drops none.
 	var counted []broker.Approval
 	checked.DropApprovals(func(approval broker.Approval) bool {
 		counted = append(counted, approval)
@@ -214,7 +214,7 @@ func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	}
 }
 
-// tellEnd describes an end, a review or an added key that has passed its check.
+// tellEnd describes a verified event that ends or reviews an access, or adds a key to it.
 func (f *Folder) tellEnd(a *Access, e event.Event) {
 	switch e := e.(type) {
 	case *event.GrantLapsed:

@@ -117,7 +117,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	if statement.HashOf(list) != f.manifest.Sums {
 		f.files.fault(fileSums, "it was altered: its hash does not match %s", fileManifest)
 	}
-	// Continue, in order to name the other files whose line endings were changed.
+	// Continue with Unix line endings, so that other files whose line endings were changed are reported too.
 	list = bytes.ReplaceAll(list, []byte("\r\n"), []byte("\n"))
 	if f.files.sums, err = parseSums(list); err != nil {
 		f.files.fault(fileSums, "%v", err)
@@ -344,7 +344,7 @@ func (f *Folder) checkPlace(e event.Event) {
 	p, _ := event.ProofOf(e)
 	var head statement.Head
 	if json.Unmarshal(p.Payload, &head) != nil || head.Deployment != f.chain.Deployment() || head.Policy.Revision == 0 {
-		return // no signed message, or a forged one, which judge reports with its grant
+		return // the event has no signed message, or a forged one; f.judge reports forgeries with their grant
 	}
 	switch name := policyName(head.Policy.Revision) + ".json"; f.chain.Place(head.Policy) {
 	case policy.Ahead:

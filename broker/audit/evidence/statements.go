@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// signatureType is the armour that ssh-keygen -Y reads.
+// signatureType is the PEM block type of the signatures that ssh-keygen -Y reads.
 const signatureType = "SSH SIGNATURE"
 
 func armour(signature []byte) []byte {
@@ -33,7 +33,8 @@ func newLooseFiles(chain policy.Chain, put func(name string, data []byte)) *loos
 	for revision := uint64(1); revision <= chain.Ref().Revision; revision++ {
 		p := chain.Proof(revision)
 		l.putProof(policyName(revision), p)
-		signers, _ := statement.OpenPayload(statement.KindPolicy, p) // the chain has verified it
+		// Cannot fail, because the policy chain has already verified this revision.
+		signers, _ := statement.OpenPayload(statement.KindPolicy, p)
 		authority := chain.Until(max(revision-1, 1)).Current()
 		for _, signer := range signers {
 			if person, listed := authority.KeyOwner(signer.Key); listed {

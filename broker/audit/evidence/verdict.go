@@ -12,7 +12,7 @@ import (
 // Verdict says what an intact folder proves and what it cannot. Its JSON is a released format. Its sentences are for
 // humans and may change. They quote text from users and hosts, so escape them.
 type Verdict struct {
-	Sound      bool                   `json:"sound"` // no finding is a fault
+	Sound      bool                   `json:"sound"` // true unless a finding shows a fault
 	Verdict    verdict.Verdict        `json:"verdict"`
 	Deployment statement.Hash         `json:"deployment"`
 	Policy     statement.PolicyRef    `json:"policy"` // the newest revision in the folder
@@ -20,7 +20,7 @@ type Verdict struct {
 	Copied     statement.Time         `json:"copied"`
 	Question   Question               `json:"question"`
 	Brokers    []statement.BrokerName `json:"brokers"` // the brokers whose checkpoints cover every event
-	Record     statement.LogHead      `json:"record"`  // from the checkpoint of Brokers[0]
+	Record     statement.LogHead      `json:"record"`  // the audit log's size and root, from the first broker's checkpoint
 	Events     int                    `json:"events"`
 	Accesses   []AccessVerdict        `json:"accesses"`
 	Limits     []string               `json:"cannot_prove"`
@@ -58,8 +58,8 @@ func (f *Folder) Verdict() Verdict {
 	return v
 }
 
-// fewCheckpoints is the reason code for a folder without checkpoints from a majority of brokers. A minority could have
-// made up its log.
+// fewCheckpoints is the reason code for a folder that lacks checkpoints from a majority of brokers. A minority of
+// brokers could have forged the folder's audit log.
 const fewCheckpoints verdict.Code = "few-checkpoints"
 
 // Missing returns the reasons for an incomplete verdict that concern no particular grant.

@@ -37,7 +37,7 @@ type AuditLog struct {
 	Source audit.Source
 }
 
-// Config is what a folder is written from.
+// Config holds the inputs for writing an evidence folder.
 type Config struct {
 	Chain        policy.Chain
 	Record       AuditLog // the events' inclusion proofs refer to this checkpoint
@@ -50,13 +50,14 @@ type Config struct {
 
 // Gathered is what the audit log and the brokers have about one grant or break-glass session.
 type Gathered struct {
-	Own    []event.Event // its request, decisions, end, review, and the reports about it
-	Causes []event.Event // see eventcheck.Access
+	Own    []event.Event // the request, decisions, end, review and host reports of this access
+	Causes []event.Event // the events that indirectly revoked the grant; see eventcheck.Access
 	Input  verify.Input
 	Stores func(*verify.Recording) []verify.Store
 }
 
-// Signer signs a manifest. It fills in the head, has it encoded, and signs those bytes under Kind.
+// Signer signs a manifest. It creates the head, calls the encode function with it, and signs the resulting bytes as a
+// message of kind "evidence".
 type Signer func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error)
 
 // Writer writes an evidence folder under a temporary name, and renames it once it is complete and verified.
@@ -146,7 +147,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
-		w.needLaterFormat(access.Needs(e)) // 0.3.0 accepts no report that names another grant
+		w.needLaterFormat(access.Needs(e)) // release 0.3.0 rejects a folder with a report that names another grant
 		listed.Events = append(listed.Events, e.Head().Index)
 		switch e := e.(type) {
 		case *event.HostEnrolled:

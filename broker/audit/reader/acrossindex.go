@@ -14,11 +14,11 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// acrossIndex combines a broker's index with the archive's. Of the events that a broker has dropped, its index lists
-// only those that later events need. If the archive snapshot has all of those, the archive is not read.
+// acrossIndex combines a broker's index with the archive's index. The broker's index lists a dropped event only if
+// later events need it. If the archive snapshot has all such events, the archive is not read.
 type acrossIndex struct {
 	auditLog     Log
-	readsArchive bool             // stays true, because an old grant also needs old enrolments and keys
+	readsArchive bool             // once set, this stays true, because an old grant also needs old enrolments and keys
 	kept         []carryover.Kept // the events in the archive snapshot; nil until they are needed
 }
 
@@ -55,7 +55,7 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 		older = slices.Compact(slices.Sorted(slices.Values(append(older, more...))))
 	}
 
-	end := min(l.End, size) // every event from l.First to end is read
+	end := min(l.End, size) // all events in the range [l.First, end) are read, whatever the index lists
 	if l.ID != "" {
 		end = 0
 	}

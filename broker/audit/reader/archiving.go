@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file reads the logs for the operator who copies their oldest events to the archive.
+// This file has the reading side of pim-ssh audit archive, with which an operator copies the oldest events to the
+// archive.
 
 // Dropped returns the largest number of events that any broker has dropped.
 func (l *Logs) Dropped() (most uint64) {
@@ -31,8 +32,8 @@ func (l *Logs) ToArchive(a *archive.Archive) (Log, error) {
 	return r, checkBelongs(a, r, false)
 }
 
-// LeastDropped returns the log that has dropped the fewest events, among those that have at least size events and agree
-// with the longest.
+// LeastDropped returns the log that has dropped the fewest events. It considers only logs that reach the given size and
+// agree with the longest log.
 func (l *Logs) LeastDropped(size uint64) Log {
 	newest := l.longest()
 	least := newest
@@ -44,8 +45,9 @@ func (l *Logs) LeastDropped(size uint64) Log {
 	return least
 }
 
-// ChooseEnds returns the log sizes at which new periods can end without including an event later than latest. It
-// verifies the part of the log that is not archived yet, unless even its first bundle is too recent to archive.
+// ChooseEnds returns the log sizes at which new archive periods can end. No period includes an event after the given
+// time. It also verifies the unarchived part of the log, unless even the first bundle of that part is too recent to
+// archive.
 func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest statement.Time) ([]uint64, error) {
 	newest := a.Newest()
 	if newest.Size+audit.Width > r.Signed.Size {
@@ -53,7 +55,7 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	}
 	events := Selection{auditLog: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
 	e, err := events.event(newest.Size + audit.Width - 1)
-	// An event dated in the future is from a wrong clock before a restore.
+	// An event dated in the future does not count as too recent: its time comes from a wrong clock before a restore.
 	if err != nil || (e.Head().At > latest && e.Head().At <= l.config.clock()) {
 		return nil, err
 	}
@@ -83,7 +85,7 @@ func (l *Logs) AppendPeriod(ctx context.Context, a *archive.Archive, r Log, size
 	return a.Append(ctx, withProgress(r.Source, progress), r.Signed, size)
 }
 
-// AppendLost marks the events that a log has dropped and that the archive lacks as lost.
+// AppendLost marks events as lost if the log has dropped them and the archive does not have them.
 func (l *Logs) AppendLost(ctx context.Context, a *archive.Archive, r Log) error {
 	from, err := r.Carryover()
 	if err != nil {

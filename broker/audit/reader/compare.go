@@ -23,7 +23,7 @@ func (l *Logs) agreed(ctx context.Context) (Log, error) {
 		return r, failed(verifyHint, "the audit log of %s: %v", r.Name, r.Err)
 	}
 
-	if err := l.compareBrokers(r); err != nil { // before waiting, so that a fork is reported at once
+	if err := l.compareBrokers(r); err != nil { // compare before waiting for a majority, so that a fork is reported at once
 		return r, err
 	}
 	if len(l.reaching(r.Signed.Size)) < l.majority() {
@@ -41,8 +41,8 @@ func (l *Logs) majority() int {
 	return min(len(l.config.Chain().Current().Brokers)/2+1, len(l.reaching(0)))
 }
 
-// confirm waits until a majority of the brokers has signed as many events as a log has. Until then its last events could
-// be one broker's invention.
+// confirm waits until a majority of the brokers has signed as many events as the log r has. Until then, a single broker
+// could have forged the last events of r.
 func (l *Logs) confirm(ctx context.Context, r Log) {
 	if l.await(ctx, publishTimeout, r.Signed.Size, l.majority()) {
 		return
@@ -132,7 +132,8 @@ func (l *Logs) checkRestored(r Log) error {
 		}
 	}
 
-	if l.Verdict().Reasons != nil { // do not save an unconfirmed checkpoint, because later audits would hold other brokers to it
+	// Do not save an unconfirmed checkpoint, because later audits would require all brokers to match it.
+	if l.Verdict().Reasons != nil {
 		return nil
 	}
 	return l.Save(r.Signed, found.Epoch)

@@ -31,7 +31,7 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	checker := eventcheck.New(hosts.Trust())
 	var previous event.Event
 	err = s.Each(func(e event.Event, row summary.Event) error {
-		if e == previous || found.State != verdict.Verified { // the rows of a batch share their event
+		if e == previous || found.State != verdict.Verified { // check each event only once, even if it is a batch with many rows
 			return take(e, row)
 		}
 

@@ -26,7 +26,7 @@ const EndUnconfirmed verdict.Code = "end-unconfirmed"
 type End struct {
 	api.EarlyEnd
 
-	// Disputed are the unconfirmed hosts that the broker counts as confirmed, or leaves out, without showing a report.
+	// Disputed lists hosts for which the broker shows no report of the end, but which it omits or counts as confirmed.
 	Disputed []statement.HostName
 	// Verdict is verified if the grant names its hosts and each of them has confirmed.
 	Verdict verdict.Verdict
@@ -51,7 +51,7 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	}
 
 	claim, err := g.brokers.EarlyEnd(ctx, g.id)
-	isOldBroker := broker.KindOf(err) == broker.Missing // up to 0.3.0
+	isOldBroker := broker.KindOf(err) == broker.Missing // brokers up to 0.3.0 lack this route
 	if isOldBroker && r.Grant.Ended != nil {
 		claim = &api.EarlyEnd{Phase: r.Grant.Phase(g.client.Clock())}
 	} else if isOldBroker {
@@ -70,7 +70,8 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	}
 
 	end := g.verifyEnd(*claim, endedAt)
-	if isOldBroker || unread != nil || g.isClaimed { // an approval may have left out hosts of the request
+	// Dispute no hosts if the data is incomplete; an unverified grant's approval may also have excluded some hosts.
+	if isOldBroker || unread != nil || g.isClaimed {
 		end.Disputed = nil
 	}
 
@@ -80,7 +81,7 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	case isOldBroker && end.State == api.EndConfirmed && g.grant.HasOpenHosts() && len(g.client.Policy().Pools) > 0:
 		return nil, errOldBroker
 	case end.IsSettled():
-		return &end, nil // whatever could not be read is not needed
+		return &end, nil // the end is certain, so any reports that could not be read do not matter
 	}
 	return &end, unread
 }
@@ -169,8 +170,8 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 // verified.
 const HostUnlisted = "unlisted"
 
-// mustConfirm returns the hosts that the grant names. For a grant by label, those are the matching hosts that the client
-// knows, even if the broker no longer lists them.
+// mustConfirm returns the hosts that must confirm the grant's end. These are the hosts that the grant names or, for a
+// grant by label, the matching hosts that the client knows, even if the broker no longer lists them.
 func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName {
 	if g.named == nil {
 		g.named = slices.Concat(g.client.GrantedHosts(g.grant), g.formerlySelected())
@@ -228,8 +229,9 @@ func (g *GrantReports) endedOn() []broker.EndedOn {
 // ErrEndsNotListed is the error of ListUnconfirmed with a broker up to 0.3.0.
 var ErrEndsNotListed = errors.New("that requires brokers of release 0.4.0")
 
-// ListUnconfirmed returns the ends that the broker admits to be unconfirmed, among the grants that concern the user,
-// newest first. They are unverified, and only good for a warning: that a grant or a host is not listed proves nothing.
+// ListUnconfirmed returns the early ends that the broker reports as unconfirmed, newest first, among the grants that
+// concern the user. The list is unverified and only good for a warning, because the broker could omit any grant or
+// host.
 func (x *Reports) ListUnconfirmed(ctx context.Context) ([]api.EarlyEnd, error) {
 	if err := x.connect(ctx); err != nil {
 		return nil, err

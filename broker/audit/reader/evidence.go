@@ -17,7 +17,7 @@ type export struct {
 	auditLog *Selection
 	source   *Recordings
 	writer   *evidence.Writer
-	added    map[string]bool // by id; checked only for grants, because two sessions can share an id
+	added    map[string]bool // the ids added so far; checked only for grants, because two sessions can share an id
 }
 
 // WriteEvidence writes the selected grants and break-glass sessions to a new evidence folder, has the user sign it, and
@@ -106,7 +106,7 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	if g.Own, g.Causes, err = read.eventsOf(a); err != nil {
 		return err
 	}
-	if !g.Input.AllHosts { // the folder would not show that hosts are left out
+	if !g.Input.AllHosts { // refuse, because a reader of the folder could not tell that hosts are missing
 		return broker.Refusef(broker.Invalid, "upgrade the brokers, or specify a copy of the archive with --archive",
 			"cannot tell which hosts the labels of %s selected: %w", a.ID, ErrNeedsArchive)
 	}
@@ -137,7 +137,7 @@ func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
 	}
 	found, err := x.auditLog.ask(summary.Question{ID: string(id), Host: x.auditLog.Host}).Grants()
 	switch {
-	case broker.KindOf(err) == broker.Missing: // that grant does not cover the selected host
+	case broker.KindOf(err) == broker.Missing: // the related grant does not cover the selected host
 		return nil
 	case err != nil:
 		return err
@@ -155,7 +155,8 @@ func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
 	defer func() { done() }()
 	return x.writer.Finish(others, func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error) {
 		proof, err := x.logs.client.SignAsReader(ctx, evidence.Kind, encode)
-		done = x.logs.config.Progress("verifying the new folder", 0).Done // only after the signature, which may need a prompt
+		// Start the progress bar only after signing, which may prompt the user.
+		done = x.logs.config.Progress("verifying the new folder", 0).Done
 		return proof, err
 	})
 }

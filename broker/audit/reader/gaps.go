@@ -29,7 +29,7 @@ type Gaps struct {
 // gaps returns the gaps that could hide a row of the answer. Call it after Grants.
 func (x *gatherer) gaps() (Gaps, error) {
 	s := x.auditLog
-	if s.ID != "" { // no other row can match, and the verdict on that row covers its hosts' reports
+	if s.ID != "" { // a query by ID matches only one row, whose own verdict already covers its hosts' reports
 		uncovered, err := s.checkCovered()
 		return Gaps{Reasons: uncovered}, err
 	}
@@ -40,7 +40,8 @@ func (x *gatherer) gaps() (Gaps, error) {
 	}
 	unreachable := x.outOfReach(found.Reasons)
 	found.Reasons = slices.DeleteFunc(found.Reasons, func(gap verdict.Reason) bool {
-		return unreachable[gap.Host] && gap.Code != GrantMissing // a grant that the log lacks may not have followed the policy
+		// Keep GrantMissing gaps, because an unlogged grant may have ignored the policy.
+		return unreachable[gap.Host] && gap.Code != GrantMissing
 	})
 	return found, nil
 }
@@ -61,8 +62,9 @@ func (s *Selection) findGaps(members *membership) (Gaps, error) {
 	return found, cmp.Or(errCovered, errRestores, errHosts)
 }
 
-// checkCovered returns a reason if the log cannot cover the period: the period is in the future, or it began or ended
-// after the last event of a copy. Otherwise, a period that is not over yet is taken to end where the log does.
+// checkCovered returns a reason if the log cannot cover the period. That is so if the period is in the future, or if
+// the log is a copy whose last event is earlier than the period's start or end. Otherwise, a period that is not over
+// yet is taken to end where the log does.
 func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 	uncovered := func(from statement.Time, format string, args ...any) []verdict.Reason {
 		return []verdict.Reason{{State: verdict.Incomplete, Code: PeriodNotCovered, From: from, Until: s.Until, Text: fmt.Sprintf(format, args...)}}
@@ -104,8 +106,8 @@ func (s *Selection) Restores() (found []verdict.Reason, _ error) {
 	return found, err
 }
 
-// Covered returns the question with the period that the answer covers. A period that is not over ends now, or with the
-// last event of a copy.
+// Covered returns the query with its period reduced to the part that the answer covers. A period that is not over yet
+// is cut off at the current time or, for a copy of the log, at the last event.
 func (s *Selection) Covered() summary.Question {
 	q := s.Question
 	if q.Since > s.now || (q.Until != 0 && q.Until <= s.now) {

@@ -19,11 +19,11 @@ import (
 // gatherer finds the events that package verify needs in order to check grants and sessions. It need not be trusted:
 // package verify checks every event, and an event that it misses can only make a verdict incomplete.
 type gatherer struct {
-	tallies  map[statement.Key]hoststate.Tally // cache of verified tallies, by the host key that signed them
+	tallies  map[statement.Key]hoststate.Tally // cache of the hosts' verified report counts, by the host key that signed them
 	auditLog *Selection
 	members  *membership
-	shared   verify.Input           // what all grants have in common
-	causes   map[uint64]event.Event // see findCause
+	shared   verify.Input           // the part of the input that is the same for all grants
+	causes   map[uint64]event.Event // cache of findCause's results, by event index
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
@@ -63,16 +63,16 @@ type gathering struct {
 	events   map[uint64]event.Event
 }
 
-// subject is one grant or session of a gathering.
+// subject is one grant or session for which events are being gathered.
 type subject struct {
 	*summary.Access
-	start, until statement.Time                // the time range of its reports, including extensions
+	start, until statement.Time                // the time range of this access's reports, including its extensions
 	last         map[statement.HostName]uint64 // for each host to read, the index of its last report of this access
 	anchored     map[statement.RecordingID]bool
 }
 
-// begin reads the events of the accesses and of their extensions. known must include every extension that began before
-// the time searched.
+// begin reads the events of the accesses and of their extensions. The known argument must include every extension that
+// began before the time in the searched argument.
 func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.Time) (*gathering, error) {
 	g := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}
 	owners := map[uint64]*subject{}
@@ -81,7 +81,8 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 	}
 
 	for _, a := range accesses {
-		one := &subject{Access: a, start: min(a.From, cmp.Or(a.EndedAt, a.From)), until: a.Until, // a grant can end before it begins
+		// A scheduled grant can be ended before its window begins.
+		one := &subject{Access: a, start: min(a.From, cmp.Or(a.EndedAt, a.From)), until: a.Until,
 			last: map[statement.HostName]uint64{}, anchored: map[statement.RecordingID]bool{}}
 		if a.Kind != summary.ByGrant {
 			one.until = cmp.Or(a.EndedAt, a.From.Add(2*statement.Day))
@@ -193,8 +194,8 @@ func (g *gathering) extend(s *subject, extensions map[broker.GrantID][]*summary.
 	return nil
 }
 
-// finish adds the enrolments and reports of every host that a subject names, that its labels selected, or that has
-// reported on it.
+// finish adds the enrolments and reports of the relevant hosts. A host is relevant if a grant or session names it,
+// selected it by label, or has a report from it.
 func (g *gathering) finish() (verify.Input, error) {
 	watches := map[statement.HostName][]*subject{}
 	for _, s := range g.subjects {
@@ -227,7 +228,8 @@ func (g *gathering) addSelected(s *subject) error {
 		return nil
 	}
 
-	if err := g.members.readAll(); errors.Is(err, ErrNeedsArchive) { // the verdict says that hosts may be missing
+	// Continue without the archive; the verdict will say that hosts may be missing.
+	if err := g.members.readAll(); errors.Is(err, ErrNeedsArchive) {
 		g.shared.AllHosts = false
 		return nil
 	} else if err != nil {
@@ -236,7 +238,7 @@ func (g *gathering) addSelected(s *subject) error {
 
 	all := g.members.all
 	g.shared.LastRevisions[s.ID] = all.RevisionAt(s.until - 1)
-	// Includes machines that had already left, so that hostverify can check that they had.
+	// Also select machines that had already left, so that package hostverify can verify their departure.
 	selects := all.Selector(s.Access, 0, s.until-1)
 	for host := range all.Machines {
 		if selects(host) {
@@ -246,8 +248,8 @@ func (g *gathering) addSelected(s *subject) error {
 	return nil
 }
 
-// addHosts adds each host's reports around its subjects. It needs the host's last report before a grant, so it looks
-// back first an hour, then two days, and finally to the start of the log.
+// addHosts adds each host's reports from around the time of its grants and sessions. The host's last report before a
+// grant is needed too, so the search looks back first an hour, then two days, and finally to the start of the log.
 func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 	if len(subjects) > fewHosts {
 		if err := g.members.readAll(); err != nil && !errors.Is(err, ErrNeedsArchive) {

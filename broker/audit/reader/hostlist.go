@@ -26,8 +26,9 @@ type listedHost struct {
 
 type hostListKey struct{}
 
-// WithHostList makes ReadHostList call read instead of a broker. Verifying a large fleet takes seconds, so a program
-// that keeps running shares one recent list among its reads. Brokers could show a list of that age anyway.
+// WithHostList makes ReadHostList call the given function instead of a broker. Verifying a large fleet takes seconds,
+// so a long-running program shares one recent list among its reads. That adds no risk, because a broker could return an
+// equally old list.
 func WithHostList(ctx context.Context, read func(context.Context) (HostList, error)) context.Context {
 	return context.WithValue(ctx, hostListKey{}, read)
 }

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// hostScan reads one host's events in order, starting at since, until take returns true.
+// hostScan reads one host's events in order from a start time, until its callback returns true.
 type hostScan struct {
 	host  statement.HostName
 	since statement.Time
 	take  func(event.Event) (isDone bool) // gets the host's reports and renewals
 
-	next   uint64 // the events before this one have been read
+	next   uint64 // the index of the next event to read
 	isDone bool
 }
 

@@ -18,12 +18,12 @@ import (
 
 // hostStatuses is the newest status of each host, as one broker shows it.
 type hostStatuses struct {
-	of  map[statement.HostName]api.HostStateView // nil for a copy of the log; lacks hosts up to 0.2.0
+	of  map[statement.HostName]api.HostStateView // nil when reading a copy of the log; hosts that run 0.2.0 or older have no status
 	err error
 }
 
 // askStatuses fetches the hosts' statuses from a broker. Call it before the log is read, so that the log has every
-// report that a tally counts.
+// report that a host counts in its status.
 func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 	if l.client == nil {
 		return s
@@ -44,8 +44,8 @@ func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 	return s
 }
 
-// tallyOf returns a machine's verified tally. It rejects one dated in the future, which a broker could pass off as
-// recent for too long.
+// tallyOf returns a machine's tally, the signed count of its reports, after verifying it. A tally dated in the future
+// is rejected, because a broker could pass it off as recent for too long.
 func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	p := cmp.Or(m.lastTally, s.statuses.of[m.name].State.Tally)
 	if p == nil {
@@ -58,8 +58,8 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	return t, true
 }
 
-// verifiedUpTo implements verify.Input.VerifiedUpTo. It returns the oldest time that it would accept in a tally, and
-// not this tally's own, so that the same time is valid for every host in the answer.
+// verifiedUpTo implements verify.Input.VerifiedUpTo. It returns the oldest acceptable time for a host's signed report
+// count, instead of the time at which this host signed. That way, one time is valid for every host in the answer.
 func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
 	s := x.auditLog
 	m := machine{name: r.Host.Name()}
@@ -76,7 +76,7 @@ func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
 	return min(upTo, cmp.Or(s.Until, upTo))
 }
 
-// checkTail returns a reason if a machine may still hold unsent reports from a period that ends at end.
+// checkTail returns a reason if a machine may still hold unsent reports from the period that ends at the given time.
 func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	if m.isClosed {
 		return nil
@@ -85,7 +85,8 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	tally, hasTally := s.tallyOf(m)
 	from := cmp.Or(m.last.At, m.enrolled)
 	isCounted := tally.Last <= m.last.Sequence
-	if m.last.At == 0 && m.enrolled < s.now.Add(-maxSilence) { // it may have reported before the events that were read
+	// The machine may have sent reports before the part of the log that was read.
+	if m.last.At == 0 && m.enrolled < s.now.Add(-maxSilence) {
 		from = 0
 	}
 	if isCounted {

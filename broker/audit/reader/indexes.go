@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// indexFunc returns the next page of indexes of the events that a lookup needs, starting at from. An empty page marks
+// indexFunc returns one page of the event indexes that a lookup needs, starting at the given index. An empty page marks
 // the end.
 type indexFunc func(l summary.Lookup, from uint64) ([]uint64, error)
 

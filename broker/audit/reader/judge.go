@@ -24,7 +24,7 @@ type Grant struct {
 // Answer is what a selection found, with the verdict on all of it.
 type Answer struct {
 	Grants  []Grant // oldest first
-	Gaps    Gaps    // these are also in Verdict
+	Gaps    Gaps    // the gaps are also among the reasons in Verdict
 	Verdict verdict.Verdict
 }
 
@@ -70,7 +70,8 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	}
 
 	for _, dropped := range all {
-		if own[dropped].State == verdict.Failed { // it may have been altered so that keep would drop it
+		// Report a failed access even if the filter drops it, because it may have been altered to evade the filter.
+		if own[dropped].State == verdict.Failed {
 			reasons = append(reasons, own[dropped].Reasons...)
 		}
 	}
@@ -99,7 +100,8 @@ func Join(period, grants verdict.Verdict) verdict.Verdict {
 func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
 	verdicts := map[*summary.Access]verdict.Verdict{}
 	for _, group := range groupsOf(accesses, cmp.Or(x.auditLog.groupReports, groupReports)) {
-		// Accesses has all extensions up to Until, because they have the same user and role.
+		// The list already has all extensions up to the end of the period, because an extension has the same user and
+		// role as its grant.
 		searched := cmp.Or(x.auditLog.Until, math.MaxInt64)
 		if x.auditLog.ID != "" {
 			searched = group[0].From

@@ -11,19 +11,19 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// keeper collects the reports of one host that surround some grants or sessions. For each, it keeps everything from the
-// last report before it began to the first report that can show that it is over. Package hostverify verifies the
-// result.
+// keeper collects one host's reports from around the time of some grants or sessions. For each grant or session, it
+// keeps everything from the last report before its start to the first report that can prove its end. Package hostverify
+// verifies the result.
 type keeper struct {
 	host     statement.HostName
 	waiting  []*subject // subjects that have not started yet, sorted by start
 	open     []*watch
-	previous event.Event // the latest report, if it is not in kept
+	previous event.Event // the latest report, unless it has already been kept
 	kept     []event.Event
 	isRooted bool // the scan began early enough: no earlier report is needed
 }
 
-// watch is a subject whose reports are being kept.
+// watch tracks a grant or session whose reports are being kept.
 type watch struct {
 	*subject
 	sessions map[string]bool // the sessions that were opened under the subject
@@ -32,8 +32,8 @@ type watch struct {
 	closing  *hostverify.Closing
 }
 
-// newKeeper returns a keeper and the time at which its scan must start: lead seconds before the first subject, or the
-// start of the log if lead is 0.
+// newKeeper returns a keeper and the time at which its scan must start. The lead argument says how many seconds before
+// the first grant or session that is; 0 means the start of the log.
 func newKeeper(host statement.HostName, subjects []*subject, lead statement.Seconds) (*keeper, statement.Time) {
 	k := &keeper{host: host, waiting: slices.SortedFunc(slices.Values(subjects), func(a, b *subject) int {
 		return cmp.Compare(a.start, b.start)

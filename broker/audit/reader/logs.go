@@ -31,7 +31,7 @@ type Config struct {
 	Archive     string              // read the archive here instead of where the policy says
 	Getenv      func(string) string // for PIM_SSH_BROKER, and the credentials of an archive in a bucket
 	Now         func() time.Time
-	Warn        func(format string, args ...any) // also gets each reason about the logs, as soon as it is found
+	Warn        func(format string, args ...any) // prints warnings, including each problem with the logs as soon as it is found
 	Progress    func(task string, total uint64) Progress
 }
 
@@ -42,7 +42,7 @@ type Logs struct {
 	All []Log // in the order of the brokers' names
 
 	config  Config
-	client  *client.Client // nil for a copy
+	client  *client.Client // nil when reading a local copy
 	saved   []verifylog.Seen
 	reasons []verdict.Reason
 }
@@ -50,12 +50,12 @@ type Logs struct {
 // Log is one broker's audit log, with its newest checkpoint. It has not been compared with any other.
 type Log struct {
 	Name   string       // the name of the broker, or of the copy's directory
-	Source audit.Source // reads dropped events from the archive
+	Source audit.Source // reads the log's files, taking dropped events from the archive
 	Signed audit.Signed
 	Err    error // why the checkpoint is unreadable or not signed by this broker; nil if it is valid
 
-	api     *api.Client // nil for a copy
-	index   indexFunc   // nil for a copy
+	api     *api.Client // nil if the log is a local copy
+	index   indexFunc   // nil if the log is a local copy
 	dropped dropped
 }
 
@@ -160,8 +160,9 @@ func (r *Log) awaitCheckpoint(ctx context.Context, chain policy.Chain, name stat
 	return err
 }
 
-// AwaitNewest reads checkpoints again until one has every event that the cluster has now: a broker signs a checkpoint a
-// moment after the event. If none gets there, the verdict is incomplete. It fails if the cluster's rules are too new.
+// AwaitNewest polls the checkpoints until one of them covers every event that the cluster has now. Brokers sign a
+// checkpoint a moment after each event. If no checkpoint catches up, the verdict is incomplete. It fails if the
+// cluster's rules version is too new.
 func (l *Logs) AwaitNewest(ctx context.Context) error {
 	if l.client == nil {
 		return nil
@@ -213,7 +214,7 @@ func (l *Logs) reaching(size uint64) []Log {
 	return slices.DeleteFunc(slices.Clone(l.All), func(r Log) bool { return r.Err != nil || r.Signed.Size < size })
 }
 
-// longest returns the log with the most events. It has an Err only if all have one.
+// longest returns the valid log with the most events. If no log is valid, it returns a log whose Err is set.
 func (l *Logs) longest() Log {
 	valid := l.reaching(0)
 	if len(valid) == 0 {

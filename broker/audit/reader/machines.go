@@ -17,8 +17,8 @@ import (
 type machine struct {
 	name            statement.HostName
 	enrolled        statement.Time   // when the machine first enrolled
-	hostverify.Term                  // its latest enrolment
-	lastTally       *statement.Proof // the tally that was logged with its removal
+	hostverify.Term                  // the machine's latest enrolment
+	lastTally       *statement.Proof // the signed report count that was logged when the machine was removed
 
 	progress
 }
@@ -26,18 +26,18 @@ type machine struct {
 // progress is what one pass over a machine's reports has found.
 type progress struct {
 	last       statement.Report // the report with the highest sequence number
-	heard      statement.Time   // when last was logged
-	inOrder    statement.Time   // the time of the last report that cannot have overtaken others
-	hasTallies bool             // the agent's version is new enough to sign tallies
-	isClosed   bool             // it has sent an in-order report from after the period
+	heard      statement.Time   // when the machine's last report was logged
+	inOrder    statement.Time   // the time of the last report that cannot have been sent ahead of older reports
+	hasTallies bool             // the agent is new enough to sign a count of its reports
+	isClosed   bool             // the machine has sent an in-order report from after the period
 	isUnrooted bool             // the pass began too late to tell whether the period's first reports are missing
 	gaps       []verdict.Reason
 }
 
-// machinesIn returns the machines with a host name that could have been in use between since and end.
+// machinesIn returns the machines that could have been in use under a host name in the given time range.
 func machinesIn(name statement.HostName, all hostverify.Machines, since, end statement.Time) (found []*machine) {
 	for i, last := range all {
-		if len(all[i:].Of(last.Identity)) > 1 { // this machine enrolled again later, so use its last term
+		if len(all[i:].Of(last.Identity)) > 1 { // this machine enrolled again later, so use only its last enrolment
 			continue
 		}
 		enrolled := all.Of(last.Identity)[0].From
@@ -52,7 +52,7 @@ func machinesIn(name statement.HostName, all hostverify.Machines, since, end sta
 	return found
 }
 
-// pass is one scan of hosts' reports about the period from since to end.
+// pass is one scan of the hosts' reports about a period.
 type pass struct {
 	since, end statement.Time
 	from       statement.Time // the time at which the scan starts reading events
@@ -68,7 +68,7 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 
 	missed := r.Sequence - m.last.Sequence - 1
 	from := cmp.Or(m.last.At, m.enrolled)
-	if from >= p.end { // the last report may have overtaken reports from the period
+	if from >= p.end { // the last report may have been sent ahead of older reports from the period
 		from = m.inOrder
 	}
 	isLate := max(e.At, r.Created) >= p.since
@@ -119,8 +119,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 			all[n].progress = progress{}
 			p.from = min(p.from, all[n].Until)
 		}
-		// Read at least the last three days. They include a readiness report from every host that was not silent for
-		// two.
+		// Read at least the last three days. That time includes a readiness report from every host that was not silent
+		// for two days.
 		p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day)))
 		if isLast {
 			p.from = earliest

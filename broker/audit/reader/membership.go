@@ -17,8 +17,8 @@ type membership struct {
 	all       *summary.Follower                    // nil until the events of every host have been read
 
 	// These maps are filled in when the events of every host are read.
-	loggedUnder map[statement.Hash]uint64          // see hostverify.Trust
-	tallies     map[statement.Key]*statement.Proof // the last tallies of removed machines
+	loggedUnder map[statement.Hash]uint64          // the policy revision in force when each enrolment or removal was logged
+	tallies     map[statement.Key]*statement.Proof // the last signed report count of each removed machine
 }
 
 func newMembership(s *Selection) *membership {
@@ -44,7 +44,7 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p.index == nil { // the whole log is read anyway
+	if p.index == nil { // without an index the whole log is read anyway, so collect every host's events
 		err = m.readPlan(p)
 		return m.events[host], err
 	}
@@ -93,8 +93,8 @@ func (m *membership) readPlan(p plan) error {
 	events := map[statement.HostName][]event.Event{}
 	all := summary.NewFollower(m.selection.chain)
 	var newest uint64
-	// Messages whose revision is not known yet. It is taken from the next adoption, because an index could omit earlier
-	// ones.
+	// Messages for which the policy revision in force is not known yet. The revision is inferred from the next
+	// PolicyAdopted event, because a broker's index could omit earlier such events.
 	var undated []statement.Hash
 
 	err := m.selection.read(p, func(e event.Event) error {
@@ -127,7 +127,8 @@ func (m *membership) readPlan(p plan) error {
 	return err
 }
 
-// between returns a host's events from its last enrolment before index first, up to and including index last.
+// between returns a host's enrolment and departure events for an inclusive range of indexes. The result starts with the
+// host's last enrolment before that range.
 func (m *membership) between(host statement.HostName, first, last uint64) ([]event.Event, error) {
 	all, err := m.of(host)
 	var found []event.Event

@@ -10,12 +10,12 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// grantFinder collects the grants that hosts report on in a period, and that the log lacks. It must be given every report
-// that was logged in the period, and may be given others.
+// grantFinder finds grants that are missing from the audit log although hosts report on them. It must be given every
+// report that was logged in the period, and may be given other reports too.
 type grantFinder struct {
 	summary.Question
-	grants map[broker.Stem]bool    // false once it is requested; true once it is opened
-	named  map[broker.GrantID]bool // the grants that already have a reason in found
+	grants map[broker.Stem]bool    // false for a grant that was only requested; true once the grant is opened
+	named  map[broker.GrantID]bool // the grants that have already been reported as missing
 	found  []verdict.Reason
 }
 

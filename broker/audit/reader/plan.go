@@ -21,7 +21,7 @@ type plan struct {
 	whole       bool   // read every event of the period, even those that the index omits
 
 	index indexFunc // if nil, every event is read
-	page  []uint64  // the first page from index
+	page  []uint64  // the first page of results from the index
 }
 
 func (s *Selection) plan() (plan, error) {
@@ -76,7 +76,8 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 	return p, err
 }
 
-// readAhead is like read, but fetches the next events while take runs. take must therefore not use the Selection.
+// readAhead is like the read method, but fetches the next events while the callback runs. The callback must therefore
+// not use the Selection.
 func (s *Selection) readAhead(p plan, take func(event.Event)) (err error) {
 	events := make(chan event.Event, 2*audit.Width)
 	go func() {
@@ -157,7 +158,7 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 	return restores, err
 }
 
-// firstAt returns the index of the first event at or after a time. If at is zero, it returns the argument without.
+// firstAt returns the index of the first event at or after a time. For a zero time, it returns its second argument.
 //
 // If the brokers' clocks were ahead, a restore sets the log's time back. Events that are dated too late are then
 // treated as if they happened at that restore. If the restores are not passed, the result can be too early, but never

@@ -9,12 +9,12 @@ import (
 	"pim-ssh/broker/audit/verdict"
 )
 
-// The codes of the reasons that the reader adds to those of packages hostverify and verify.
+// Reason codes that this package defines. Packages hostverify and verify define more.
 const (
 	BrokerNotCompared verdict.Code = "broker-not-compared" // a broker's checkpoint or a saved one could not be compared with the log
 	TailUnconfirmed   verdict.Code = "tail-unconfirmed"    // fewer than a majority of brokers have signed the newest events
 	NewestMissing     verdict.Code = "newest-missing"      // the brokers may have newer events than the log that was read
-	IndexUnconfirmed  verdict.Code = "index-unconfirmed"   // fewer than a majority of brokers said which events to read
+	IndexUnconfirmed  verdict.Code = "index-unconfirmed"   // fewer than a majority of brokers answered the index lookups
 	EventsNotChecked  verdict.Code = "events-not-checked"  // archived events were lost, or were not read
 	HostSilent        verdict.Code = "host-silent"         // a host may still hold reports from the period
 	PeriodNotCovered  verdict.Code = "period-not-covered"  // the period is in the future, or later than a copy of the log
@@ -26,7 +26,7 @@ const (
 // Verdict returns the verdict on the logs themselves, as far as they have been read.
 func (l *Logs) Verdict() verdict.Verdict { return verdict.Of(l.reasons...) }
 
-// incomplete adds a reason, and warns of it once. The broker's name may be empty.
+// incomplete adds a reason for an incomplete verdict, and warns about it once. The broker's name may be empty.
 func (l *Logs) incomplete(code verdict.Code, name, format string, args ...any) {
 	l.add(verdict.Reason{State: verdict.Incomplete, Code: code, Broker: name, Text: fmt.Sprintf(format, args...)})
 }

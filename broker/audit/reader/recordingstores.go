@@ -21,7 +21,7 @@ import (
 const (
 	maxListed     = 1_000_000
 	maxUnanchored = 10_000
-	maxPlaces     = 4 // listings of the same recording
+	maxPlaces     = 4 // how often a broker may list the same recording
 )
 
 // brokerStore reads recording chunks through one broker. Each broker answers for the whole cluster, but all of them are
@@ -38,9 +38,9 @@ type recordingKey struct {
 	id   statement.RecordingID
 }
 
-// listedGrants returns the grants for which any broker has a recording from the period, so that the broker whose log is
-// read cannot hide one. It cannot filter by user or role, which the lists lack. It skips the newest recordings, whose
-// grants may not be in the log yet.
+// listedGrants returns the grants for which any broker has a recording from the period. All brokers are asked, so that
+// a single broker cannot hide a grant. The lists have no user or role to filter by. The newest recordings are skipped,
+// because their grants may not be in the log yet.
 func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 	q := s.auditLog.Question
 	grants := map[string]bool{}
@@ -182,7 +182,7 @@ func (b *brokerStore) pieces(ctx context.Context, of api.Recording) iter.Seq2[[]
 		}
 
 		if broker.KindOf(err) == broker.Unavailable {
-			b.err = err // otherwise every further recording would wait for this broker
+			b.err = err // stop using this broker, or every further recording would wait for it
 		}
 		if err != nil && !errors.Is(err, errEnough) {
 			yield(nil, err)

@@ -27,8 +27,8 @@ type Event = verifylog.Event
 // NoIndex stands for no event.
 const NoIndex = tiles.NoIndex
 
-// Replay compares the logs, and replays every decision in the longest. It calls each for every event before the log as
-// a whole is verified. It returns the index of the first event that failed, or NoIndex.
+// Replay compares the brokers' logs, and replays every decision in the longest log. The callback gets every event
+// before the log as a whole is verified. Replay returns the index of the first event that failed, or NoIndex.
 func (l *Logs) Replay(ctx context.Context, each func(Event)) (failedAt uint64, err error) {
 	r, err := l.agreed(ctx)
 	if err != nil {
@@ -37,8 +37,8 @@ func (l *Logs) Replay(ctx context.Context, each func(Event)) (failedAt uint64, e
 	return l.replay(r, nil, each)
 }
 
-// replay verifies a log that agreed has returned. It starts after the archive snapshot from, or at the first event if
-// that is nil.
+// replay verifies a log that Logs.agreed has returned. It starts after the given archive snapshot, or at the first
+// event if the snapshot is nil.
 func (l *Logs) replay(r Log, from *carryover.Carryover, each func(Event)) (failedAt uint64, err error) {
 	result, err := verifylog.Verify(verifylog.AuditLog{Source: r.Source, Signed: r.Signed, Pinned: l.config.Chain(),
 		Now: l.config.clock(), From: from}, each)
@@ -66,7 +66,7 @@ func replayError(r Log, err error) error {
 type History struct {
 	ID      string // the full id of the request or session
 	Rows    []Row
-	From    uint64          // the events before this one were not read
+	From    uint64          // the index of the first event that was read
 	Err     error           // why the log failed verification; nil if it did not
 	Verdict verdict.Verdict // the verdict on the log itself
 }
@@ -76,7 +76,7 @@ type Row struct {
 	summary.Event
 	Logged     Event
 	Signatures string // who signed the event's message, in words
-	Holds      bool   // the signatures are valid, and the event is in a log that verifies up to it
+	Holds      bool   // the signatures are valid, and the log verifies up to this event
 }
 
 // History compares the logs, replays the longest, and returns the events of the request or session that matches id.
@@ -123,7 +123,7 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 // eventLog holds a log's events about the requests or sessions that match an id.
 type eventLog struct {
 	events   []loggedEvent
-	from     uint64 // the events before this one were not read
+	from     uint64 // the index of the first event that was read
 	failedAt uint64
 	err      error // why the log failed verification
 }
@@ -154,13 +154,15 @@ func (l *Logs) readLogOf(ctx context.Context, id string) (eventLog, error) {
 	return l.replayLog(r, nil, id)
 }
 
-// replayLog replays a log after the archive snapshot from, which may be nil, and collects the events that match id.
+// replayLog replays a log and collects the events that match id. If an archive snapshot is given, the replay starts
+// after it.
 func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog, error) {
 	log := eventLog{from: from.Size()}
 	f := summary.NewFollower(l.config.Chain())
 	isEmpty := true
 	for _, kept := range from.Kept() {
-		if e, err := event.Decode(kept.Leaf); err == nil && summary.Of(e).Thread() == "" { // policies and enrolments
+		// Load the snapshot's policies and enrolments, but not its requests and sessions.
+		if e, err := event.Decode(kept.Leaf); err == nil && summary.Of(e).Thread() == "" {
 			f.Row(e)
 		}
 	}

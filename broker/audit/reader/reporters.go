@@ -23,7 +23,7 @@ func (x *Reports) fetchHosts(ctx context.Context, filter api.HostFilter) error {
 		if len(filter.Names) == 0 {
 			return nil
 		}
-	} else if ctx.Value(hostListKey{}) != nil { // labels may select the whole fleet, which a web server has already verified
+	} else if ctx.Value(hostListKey{}) != nil { // labels may select the whole fleet, so reuse the host list that the web server has already verified
 		list, err := ReadHostList(ctx, x.client)
 		if err == nil {
 			maps.Copy(x.hosts, list.listed())
@@ -44,7 +44,8 @@ func (x *Reports) hasHost(name statement.HostName) bool {
 	return has
 }
 
-// fetchScope fetches the hosts that the grant names or selects, once. If nothing proves the grant, that is every host.
+// fetchScope fetches the hosts that the grant names or selects, unless it has already done so. If the grant is
+// unproved, it fetches every host.
 func (g *GrantReports) fetchScope(ctx context.Context) error {
 	if g.hasScope {
 		return nil
@@ -88,8 +89,8 @@ func (x *Reports) host(trust hostverify.Trust, name statement.HostName) (hostver
 	return claim.Verify(trust, true) // fetchHosts has verified this machine
 }
 
-// formerlySelected returns the known hosts that a grant by label selected when it was requested, and that host_labels
-// has changed since. Searches find a host only by the labels that it has now.
+// formerlySelected returns the known hosts that matched a grant's labels at the time of the request, but that the
+// policy's host_labels has since relabelled. A search would miss those hosts, because it uses only current labels.
 func (g *GrantReports) formerlySelected() (names []statement.HostName) {
 	then, isKnown := g.client.Chain().At(g.request.Policy.Revision)
 	if !isKnown || !g.grant.HasOpenHosts() {

@@ -21,7 +21,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Reason codes for verdicts that are based on the reports that one broker returned, instead of on the audit log.
+// Reason codes for users who cannot read the audit log, and so depend on the reports that one broker returns.
 const (
 	LogNotRead       verdict.Code = "log-not-read"      // one broker chose the reports, and could have left some out
 	ReportUnverified verdict.Code = "report-unverified" // a report is not signed by an enrolled host of the grant
@@ -31,7 +31,7 @@ const (
 // activityTimeout is how long a broker may search its log without showing a new report that verifies.
 const activityTimeout = 20 * time.Second
 
-// reportSource is the routes of a broker that the holder of a grant and its approvers may read.
+// reportSource is the part of the broker's API that a grant's holder and approvers may call.
 type reportSource interface {
 	Activity(ctx context.Context, id broker.GrantID, after uint64) (api.Activity, error)
 	ActivityWithoutEnds(ctx context.Context, id broker.GrantID, after uint64) (api.Activity, error)
@@ -70,17 +70,17 @@ type GrantReports struct {
 	*Reports
 	id        broker.GrantID
 	request   client.Request
-	isClaimed bool // the request is that of an UnverifiedGrant
+	isClaimed bool // the grant is only the broker's claim; see UnverifiedGrant
 
-	isProved bool                        // prove has run
-	grant    broker.Grant                // the widest form of the grant; zero if nothing proves it
+	isProved bool                        // the prove method has run
+	grant    broker.Grant                // the grant with the most access that it could have given; zero if it is unproved
 	revision uint64                      // the oldest revision that proves the grant
 	covers   func(hostverify.Host) error // checks that a host could have honoured the grant
 	unproved []verdict.Reason
-	named    []statement.HostName // see mustConfirm; nil until it is needed
+	named    []statement.HostName // the hosts that the grant names or selects; cached by mustConfirm
 
-	hasScope  bool     // see fetchScope
-	skipsEnds bool     // see SkipEnds
+	hasScope  bool     // fetchScope has already fetched the grant's hosts
+	skipsEnds bool     // leave out the reports of the grant's end; see SkipEnds
 	progress  Progress // may be nil
 
 	after      uint64 // where the broker's last page began
@@ -98,7 +98,8 @@ func (x *Reports) Of(r client.Request) *GrantReports {
 	return g
 }
 
-// OfID is Of for a grant whose signed request brokers no longer hold. It accepts the reports of every enrolled host.
+// OfID is like Reports.Of, for a grant whose signed request the brokers no longer hold. It accepts the reports of every
+// enrolled host.
 func (x *Reports) OfID(id broker.GrantID) *GrantReports {
 	return &GrantReports{Reports: x, id: id, seen: map[statement.Hash]bool{}, unverified: map[statement.HostName]bool{}}
 }
@@ -235,7 +236,7 @@ func (g *GrantReports) addAll(ctx context.Context, proofs []statement.Proof) err
 			return nil
 		})
 	}
-	_ = verifying.Wait() // each report has its own error
+	_ = verifying.Wait() // errors are stored in the individual reports
 
 	for _, one := range shown {
 		g.add(one)
@@ -246,7 +247,8 @@ func (g *GrantReports) addAll(ctx context.Context, proofs []statement.Proof) err
 	return nil
 }
 
-// verifyFrom checks that a host signed some reports, and that the grant covers it. It changes only the reports.
+// verifyFrom checks that a host signed the reports, and that the grant covers that host. It stores the results in the
+// reports, and modifies nothing else.
 func (g *GrantReports) verifyFrom(trust hostverify.Trust, name statement.HostName, reports []*shownReport) {
 	host, unknown := g.host(trust, name)
 	for _, one := range reports {

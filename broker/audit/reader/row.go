@@ -93,7 +93,8 @@ func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err 
 		err = cmp.Or(err, errRead)
 		causes = append(causes, cause)
 		if ended := summary.SubjectOf(cause).Stem; ended != "" {
-			eventcheck.Extends(broker.GrantID(a.ID), ended.Grant(), addRequest) // only to collect the requests
+			// Called only for its side effect, which adds the chain of requests to the causes.
+			eventcheck.Extends(broker.GrantID(a.ID), ended.Grant(), addRequest)
 		}
 	}
 	return own, slices.DeleteFunc(causes, func(e event.Event) bool { return e == nil }), err

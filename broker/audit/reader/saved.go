@@ -27,7 +27,7 @@ func SavedCheckpoints(c Config) ([]verifylog.Seen, error) {
 	for _, entry := range entries {
 		path := filepath.Join(c.Checkpoints, entry.Name())
 		text, err := bounded.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) { // the temporary file of an audit that runs at the same time
+		if errors.Is(err, fs.ErrNotExist) { // a concurrent audit has just renamed its temporary file
 			continue
 		}
 		if err != nil {

@@ -27,9 +27,9 @@ import (
 type Selection struct {
 	summary.Question
 	NoIndex bool // scan the log instead of using the brokers' indexes
-	Late    bool // Each also yields reports from the period that were logged after it
+	Late    bool // makes the Each method include reports from the period that were logged after it
 
-	NoCommands   bool // Grants only counts sudo runs, which saves memory
+	NoCommands   bool // makes the Grants method count sudo runs without listing them, to save memory
 	groupReports int  // tests set it to override the constant groupReports
 
 	logs     *Logs
@@ -44,8 +44,8 @@ type Selection struct {
 	index  indexFunc
 	across *acrossIndex // nil if there is no archive
 
-	statuses hostStatuses // from before the log was read
-	missing  *grantFinder // from the last call of Grants
+	statuses hostStatuses // the hosts' statuses, fetched before the log was read
+	missing  *grantFinder // finds grants that the log lacks; set by the last call of the Grants method
 
 	// Grants that ended early before the period, but whose windows reach into it. The method Grants leaves them out.
 	endedEarly []*summary.Access
@@ -87,14 +87,14 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	return err
 }
 
-// Basis says what an answer was read from.
+// Basis says which audit log, and which brokers, an answer is based on.
 type Basis struct {
 	statement.LogHead
 	Brokers []string // the brokers that have signed all of these events
 	Indexes []string // the brokers whose indexes chose the events to read; nil if the log was scanned
 }
 
-// Basis returns what the answers so far were read from.
+// Basis returns the audit log and the brokers on which the answers so far are based.
 func (s *Selection) Basis() Basis {
 	b := Basis{LogHead: s.auditLog.Head, Indexes: s.indexes.brokers()}
 	for _, r := range s.logs.reaching(b.Size) {
@@ -166,7 +166,8 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	if err != nil {
 		return err
 	}
-	if p.index == nil && !s.Late && s.Host == "" { // a host may be enrolled after the period
+	// With a host filter the scan cannot stop early, because the host may have enrolled after the period.
+	if p.index == nil && !s.Late && s.Host == "" {
 		p.stop = p.end
 	}
 	// With a host filter, read from the start, because the host's labels may be very old.

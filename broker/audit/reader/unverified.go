@@ -16,7 +16,7 @@ import (
 // made it up. It is not a client.Request, so it can be shown and ended, but never approved or used to log in.
 type UnverifiedGrant struct {
 	Stem    broker.Stem
-	Claimed statement.Request // Stem is its hash, so no grant with that ID has more hosts or time
+	Claimed statement.Request // the unverified request; Stem is its hash, so no grant with that ID has more hosts or time
 	View    api.GrantView
 	Cause   error
 }
@@ -31,7 +31,8 @@ func AsUnverified(view api.GrantView, cause error) (UnverifiedGrant, bool) {
 	return UnverifiedGrant{view.Dossier.Stem(), claimed, view, cause}, err == nil
 }
 
-// FindUnverified is AsUnverified for an ID, after Client.Find or Client.Grant has returned cause.
+// FindUnverified is like AsUnverified, but fetches the grant by its ID. The cause argument is the error from
+// Client.Find or Client.Grant.
 func FindUnverified(ctx context.Context, c *client.Client, id string, cause error) (UnverifiedGrant, bool) {
 	if !errors.Is(cause, idtoken.ErrNoKey) {
 		return UnverifiedGrant{}, false

@@ -18,9 +18,9 @@ import (
 
 // Result is the result of verifying one log, or the archive. Its JSON is a released format.
 type Result struct {
-	Record     string                `json:"record"` // the broker's name, or the directory
+	Record     string                `json:"record"` // the name of the broker or directory that the log was read from
 	Sound      bool                  `json:"sound"`
-	Events     uint64                `json:"events"` // the size in the checkpoint
+	Events     uint64                `json:"events"` // the number of events that the checkpoint covers
 	Root       statement.Hash        `json:"root"`
 	SignedBy   statement.BrokerName  `json:"signed_by"`
 	Statements uint64                `json:"statements"`
@@ -28,18 +28,18 @@ type Result struct {
 	Refused    uint64                `json:"refused"`
 	ByPasskey  uint64                `json:"by_passkey,omitzero"` // how many of Statements a passkey signed
 	Complaints []verifylog.Complaint `json:"told"`                // hosts that reported a contradictory audit log
-	Epoch      uint64                `json:"epoch"`               // the newest; 0: never restored
+	Epoch      uint64                `json:"epoch"`               // the log's latest epoch; 0 if it was never restored
 	Epochs     []verifylog.Restored  `json:"epochs"`
 	Where      string                `json:"where"` // the file with the first problem, or ""
 	Event      *uint64               `json:"event"` // the event with the first problem, or null
 	Why        string                `json:"why"`
 
-	From      uint64    `json:"from,omitzero"`    // the events before this one were not verified
-	IsArchive bool      `json:"archive,omitzero"` // Record is then the archive's location
+	From      uint64    `json:"from,omitzero"`    // the index of the first event that was verified
+	IsArchive bool      `json:"archive,omitzero"` // this result is for the archive, and Record is its location
 	Damaged   []Damaged `json:"damaged,omitempty"`
 	Periods   int       `json:"-"` // the number of periods in the archive
 
-	Verdict verdict.Verdict `json:"verdict"` // Sound is true unless this is failed
+	Verdict verdict.Verdict `json:"verdict"` // the Sound field is false only if this verdict is "failed"
 }
 
 func (v *Result) count(found verifylog.Verified) {
@@ -64,11 +64,12 @@ func (v *Result) blame(err error) {
 	}
 }
 
-// Verify replays the archive and every log from the first event, and compares each log with the other brokers'
-// checkpoints, the saved ones and those that hosts saw. It passes on each result as soon as it has it, and saves the
-// checkpoints of the logs that pass. The error joins those of the logs that do not.
+// Verify replays the archive and every log from the first event. It compares each log with the other brokers'
+// checkpoints, the saved checkpoints, and the checkpoints that hosts saw. The callback gets each result as soon as it
+// is ready. Verify saves the checkpoints of the logs that pass, and returns the joined errors of the logs that fail.
 func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result) error) error {
-	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All))    // brokers publish checkpoints independently
+	// Wait for all brokers, because each publishes its checkpoints independently.
+	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All))
 	if r := l.longest(); r.Err == nil && l.compareBrokers(r) == nil { // a contradiction is reported below, with its log
 		l.confirm(ctx, r)
 	}
@@ -93,7 +94,7 @@ func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result
 			problems = append(problems, err)
 		}
 		if errors.Is(err, event.ErrUnknownVersion) {
-			continue // there is no verdict on this log
+			continue // this release is too old to give a verdict on the log
 		}
 		if err := take(result); err != nil {
 			return err
@@ -139,7 +140,7 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 	v.blame(err)
 	v.Verdict = failure(string(r.Signed.Broker), err).And(v.Verdict)
 	hint := "save a copy of this audit log, and send it to the stewards with this message"
-	// A restore is no fix while another broker has more events, or different ones.
+	// Suggest a restore only if no other broker has more events or different events.
 	if audit.LacksEvents(err) && r.Signed.Size == x.longest().Signed.Size && x.compareBrokers(r) == nil {
 		hint += "; " + audit.HintSnapshot
 	}

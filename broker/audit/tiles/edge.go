@@ -14,7 +14,7 @@ import (
 // and the tiles that are not full yet. The zero Edge belongs to an empty log.
 type Edge struct {
 	statement.LogHead `json:",embed"`
-	Tiles             map[string][]byte `json:"tiles"` // by path
+	Tiles             map[string][]byte `json:"tiles"` // the contents of the partial tiles, by path
 }
 
 // Edge returns the edge of a tree that ends with a full bundle.
@@ -64,7 +64,8 @@ func (e Edge) Check() error {
 	return nil
 }
 
-// Over returns a source that serves the edge's tiles, and reads all remaining files from other, which may be nil.
+// Over returns a source that serves the edge's tiles, and reads all other files from the given source, which may be
+// nil.
 func (e Edge) Over(other audit.Source) audit.Source {
 	return func(name string) ([]byte, error) {
 		if data, has := e.Tiles[name]; has {

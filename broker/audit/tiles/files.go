@@ -32,7 +32,7 @@ func CheckPath(text string) (leaves bool, err error) {
 	return t.L < 0, err
 }
 
-// BundlePath returns the path of the first width leaves of bundle n.
+// BundlePath returns the path of bundle n when it holds the given number of leaves.
 func BundlePath(n, width uint64) string {
 	return audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: int(width)})
 }

@@ -23,7 +23,7 @@ const MaxBundle = audit.Width * statement.MaxProof
 
 // Writers and readers are pooled, because creating a gzip writer takes longer than using it.
 var (
-	writers [gzip.BestCompression - gzip.DefaultCompression + 1]sync.Pool // by level
+	writers [gzip.BestCompression - gzip.DefaultCompression + 1]sync.Pool // one pool for each compression level
 	readers sync.Pool
 )
 
@@ -59,7 +59,8 @@ func Inflate(data []byte, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("the compressed data is damaged: %w", err)
 	}
 
-	// The last member ends with its length. That is only a hint: anybody can write any number there.
+	// The last gzip member ends with its uncompressed length. That number is untrusted, so it is only a hint for the
+	// buffer size.
 	hint := min(int64(binary.LittleEndian.Uint32(data[len(data)-4:])), int64(limit), 32*int64(len(data)))
 	out := bytes.NewBuffer(make([]byte, 0, hint+bytes.MinRead))
 	if _, err := out.ReadFrom(io.LimitReader(r, int64(limit)+1)); err != nil {

@@ -15,9 +15,9 @@ type fetching struct {
 	data chan []byte // closed without a value after an error
 }
 
-// Prefetch wraps source for a single goroutine that reads an audit log of size events in order. After each tile or
-// bundle, it fetches the next full ones in the background from remote, which must be safe for concurrent use. If a
-// prefetch fails, the file is read from source, so the caller only sees errors of source.
+// Prefetch wraps a source for a single goroutine that reads an audit log in order. After each tile or bundle, it
+// fetches the next full files in the background from the remote source, which must be safe for concurrent use. If a
+// prefetch fails, the file is read from the main source, so the caller never sees errors from the remote source.
 func Prefetch(source, remote audit.Source, size uint64) audit.Source {
 	var queue []fetching
 	return func(name string) (data []byte, err error) {

@@ -36,8 +36,9 @@ func (w *Fault) Error() string {
 // Unwrap returns the cause.
 func (w *Fault) Unwrap() error { return w.Err }
 
-// ReadAfter reads every leaf between an edge and a head, and passes each to take, in order. Then it checks leaves, tiles
-// and head against each other, and returns the first *Fault. Take sees the leaves before they are checked.
+// ReadAfter reads every leaf between an edge and a tree head, and passes the leaves to the callback in order. Only then
+// does it check leaves, tiles and head against each other, so the callback sees unverified leaves. It returns the first
+// *Fault.
 func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
 	tree := TreeAfter(from, source)
 	if head.Size < from.Size {
@@ -81,7 +82,8 @@ func readBundle(source audit.Source, n, width uint64) ([][]byte, error) {
 	return leaves, nil
 }
 
-// levelTiles returns the tiles on one level of a tree, except those that were already full at the size from.
+// levelTiles returns the tiles on one level of a tree, except the tiles that were already full at the earlier of the
+// two sizes.
 func levelTiles(from, size uint64, level int) []tlog.Tile {
 	hashes := size >> (audit.TileHeight * level)
 	var all []tlog.Tile

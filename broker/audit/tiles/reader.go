@@ -40,8 +40,8 @@ func (r *Reader) Leaf(index uint64) ([]byte, error) {
 	return r.leaves[index-r.first], nil
 }
 
-// Cached wraps source with a cache of about limit hash tiles, because every proof needs the tiles near the root. It is
-// safe for concurrent use if the source is.
+// Cached wraps a source with a cache of hash tiles, because every proof needs the tiles near the root. The limit is the
+// approximate number of cached tiles. The result is safe for concurrent use if the source is.
 func Cached(source audit.Source, limit int) audit.Source {
 	var mu sync.Mutex
 	known := map[string][]byte{}

@@ -19,8 +19,8 @@ type Tree struct {
 	proven map[int64]tlog.Hash // a cache of verified hashes from before the edge
 }
 
-// TreeAfter returns a tree that continues from an edge. Tiles that the edge lacks are read from older, which may be
-// nil, and are verified.
+// TreeAfter returns a tree that continues from an edge. Tiles that the edge lacks are read from the given source, which
+// may be nil, and are verified.
 func TreeAfter(from Edge, older audit.Source) *Tree {
 	return &Tree{size: from.Size, from: from, older: older, proven: map[int64]tlog.Hash{}}
 }
@@ -90,10 +90,11 @@ func (t *Tree) prove(indexes []int64, first int64) error {
 // Size returns how many leaves there are.
 func (t *Tree) Size() uint64 { return t.size }
 
-// Covers reports whether the tree's data reaches back far enough to compute the head of the first size leaves.
+// Covers reports whether the tree's data reaches back far enough to compute the tree head at the given size.
 func (t *Tree) Covers(size uint64) bool { return size >= t.from.Size || t.older != nil }
 
-// Head returns the head of the first size leaves, and whether there are that many and their hashes can be read.
+// Head returns the tree head at the given size. It returns false if the tree is smaller than that, or if the hashes
+// cannot be read.
 func (t *Tree) Head(size uint64) (statement.LogHead, bool) {
 	root, err := tlog.TreeHash(int64(min(size, t.size)), t)
 	return statement.LogHead{Size: size, Root: statement.Hash(root)}, err == nil && size <= t.size

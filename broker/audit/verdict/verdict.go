@@ -35,10 +35,11 @@ type Reason struct {
 	From   statement.Time     `json:"from,omitzero"` // From and Until bound the period for which data is missing
 	Until  statement.Time     `json:"until,omitzero"`
 	Text   string             `json:"text"`          // shown to users; the wording may change
-	Next   string             `json:"next,omitzero"` // advice for users; Of sets it for every Incomplete reason
+	Next   string             `json:"next,omitzero"` // advice for users; verdict.Of fills it in for every Incomplete reason
 
-	// VerifiedUpTo is set if the reason is only that something is still open, on a host that has proved that the audit log
-	// has all its reports up to this time. It affects how a verdict is displayed, and never its state.
+	// VerifiedUpTo is set if the only problem is that a grant or session is still open on a host. The host has proved
+	// that the audit log has all its reports up to this time. The field affects how a verdict is displayed, but never
+	// its state.
 	VerifiedUpTo statement.Time `json:"-"`
 }
 

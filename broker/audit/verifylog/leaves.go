@@ -17,10 +17,10 @@ import (
 type Leaves struct {
 	All        iter.Seq2[[]byte, error] // the leaves in order; an error ends the sequence
 	Checkpoint []byte                   // a signed note
-	Before     []Seen                   // as in AuditLog, except that those beyond the last leaf are ignored
-	Pinned     policy.Chain             // as in AuditLog
-	Now        statement.Time           // as in AuditLog
-	From       *carryover.Carryover     // as in AuditLog; All starts after this snapshot, and older checkpoints are ignored
+	Before     []Seen                   // checkpoints of earlier audits; any beyond the last leaf are ignored
+	Pinned     policy.Chain             // the policy chain that the auditor has verified
+	Now        statement.Time           // the auditor's clock
+	From       *carryover.Carryover     // the archive snapshot that precedes the leaves, or nil; older checkpoints are ignored
 }
 
 // Sound is the result for an audit log that passed verification: its signed head, its tree and the resulting state. The

@@ -7,12 +7,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// readAhead decodes events and verifies their signatures in parallel, a few batches before take needs them. It only
-// warms a cache: the replay still opens each proof itself.
+// readAhead decodes events and verifies their signatures in parallel, a few batches ahead of the replay. It only warms
+// a cache: the replay still opens each proof itself.
 type readAhead struct {
 	take    func(index uint64, leaf []byte, event event.Event)
 	filling []decoded
-	filled  int // the bytes in filling
+	filled  int // the size of the current batch in bytes
 	started []chan []decoded
 }
 
@@ -37,7 +37,8 @@ func (r *readAhead) add(index uint64, leaf []byte) {
 	}
 }
 
-// advance starts decoding the current batch, and passes the oldest batches to take until at most keep are in flight.
+// advance starts decoding the current batch. It then passes the oldest batches to r.take until at most the given number
+// of batches are in flight.
 func (r *readAhead) advance(keep int) {
 	batch := r.filling
 	done := make(chan []decoded, 1)

@@ -27,8 +27,8 @@ type Replay struct {
 // Counts says how much of the audit log was replayed.
 type Counts struct {
 	Events     uint64 `json:"events"`
-	Statements uint64 `json:"statements"`          // signatures verified, refused statements included
-	Grants     uint64 `json:"grants"`              // proven under the policy in force when they were opened
+	Statements uint64 `json:"statements"`          // signed messages that were verified, including refused ones
+	Grants     uint64 `json:"grants"`              // grants that were proved under the policy in force when they opened
 	Refused    uint64 `json:"refused"`             // signed messages that were correctly refused
 	ByPasskey  uint64 `json:"by_passkey,omitzero"` // how many of Statements were signed with a passkey
 }
@@ -153,9 +153,9 @@ func (r *Replay) decide(e event.Event) error {
 	}
 }
 
-// withRules sets the command's rules version and checks to those under which the event was decided. The log's first
-// event names the initial version. A message that raises the version is decided under the new one, unless it was
-// refused.
+// withRules gives the command the rules version and the proposer's checks with which the event was decided. The log's
+// first event names the initial version. A message that raises the version is decided under the new version, unless the
+// message was refused.
 func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
 	command.Checks = event.ChecksOf(e)

@@ -9,8 +9,8 @@ import (
 // step is the maximum number of events whose hashes a verification holds in memory, which takes 64 MB.
 const step = 1 << 20
 
-// readInSteps is like tiles.ReadAfter, but limits memory use by reading step events at a time. It passes the tree of
-// each step but the last to done.
+// readInSteps is like tiles.ReadAfter, but limits memory use by reading a fixed number of events in each step. After
+// every step but the last, it passes that step's tree to the done callback.
 func readInSteps(r AuditLog, step uint64, take func(uint64, []byte), done func(*tiles.Tree)) (*tiles.Tree, error) {
 	from := r.From.Edge()
 	for from.Size+step < r.Signed.Size {
@@ -28,7 +28,7 @@ func readInSteps(r AuditLog, step uint64, take func(uint64, []byte), done func(*
 	return tiles.ReadAfter(from, r.Source, r.Signed.LogHead, take)
 }
 
-// forgetClaims drops the tree heads reported by hosts that the tree confirms.
+// forgetClaims drops each tree head that a host reported, if the head matches the tree.
 func (run *verification) forgetClaims(tree *tiles.Tree) {
 	run.claims = slices.DeleteFunc(run.claims, func(c claim) bool {
 		own, reaches := tree.Head(c.head.Size)

@@ -39,7 +39,7 @@ type AuditLog struct {
 // Seen is a checkpoint that an earlier audit verified, and its epoch.
 type Seen struct {
 	audit.Signed
-	Epoch uint64 // 0: before the first restore
+	Epoch uint64 // 0 before the first restore
 }
 
 // Restored describes a restore from backup that appears in the audit log.
@@ -128,7 +128,7 @@ func newVerification(from *carryover.Carryover, now statement.Time, each func(Ev
 // first, then that each event follows from the signed messages, then the signed state, and last the checkpoints of
 // other brokers, earlier audits and hosts.
 //
-// The callback each may be nil. It gets every event that decodes, in order, before the log is verified as a whole.
+// The callback may be nil. It gets every event that decodes, in order, before the log is verified as a whole.
 func Verify(r AuditLog, each func(Event)) (Verified, error) {
 	run, err := newVerification(r.From, r.Now, each)
 	if err != nil {
@@ -302,7 +302,8 @@ func (v Verified) checkBefore(tree *tiles.Tree, before []Seen) *tiles.Fault {
 	return nil
 }
 
-// findDisputes stores in the result those tree heads reported by hosts that the complete tree contradicts.
+// findDisputes compares the tree heads that hosts reported with the complete tree, and stores the mismatches in the
+// result.
 func (run *verification) findDisputes(tree *tiles.Tree) {
 	run.forgetClaims(tree)
 	run.claims = slices.DeleteFunc(run.claims, func(c claim) bool { return !tree.Covers(c.head.Size) })

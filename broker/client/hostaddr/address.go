@@ -17,7 +17,7 @@ func Split(address string) (host, port string) {
 	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
 		host, port, _ = strings.Cut(inner, "]")
 		port = strings.TrimPrefix(port, ":")
-	} else if strings.Count(address, ":") == 1 { // an IPv6 address has two or more
+	} else if strings.Count(address, ":") == 1 { // a single colon marks a port, because an IPv6 address has at least two
 		host, port, _ = strings.Cut(address, ":")
 	}
 	if port == "22" {

@@ -8,7 +8,7 @@ func Spellings(address string) (whole, bare string) {
 	return whole, WithoutPort(whole)
 }
 
-// WithoutPort returns the name of "[name]:port", and any other name as it is.
+// WithoutPort returns the name part of "[name]:port". It returns any other string unchanged.
 func WithoutPort(name string) string {
 	if inner, bracketed := strings.CutPrefix(name, "["); bracketed {
 		name, _, _ = strings.Cut(inner, "]")

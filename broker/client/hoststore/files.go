@@ -20,15 +20,16 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// File and copyFile have the same content. When they grow large, their lines move to a base file beside each, and they
-// keep only the later changes. One copy is replaced at a time, so the other is intact for readers and after a crash.
+// The store is kept in two identical files, File and copyFile. When a file grows large, its lines move to a base file
+// beside it, and the file keeps only later changes. One copy is replaced at a time, so the other is intact for readers
+// and after a crash.
 const (
 	File       = "hostdb"
 	copyFile   = "hostdb-copy"
 	baseSuffix = ".base"
 	lockFile   = "hostdb.lock" // empty until the first save, to distinguish a new store from a lost one
 
-	versionKey = "version" // grows with each save
+	versionKey = "version" // the key of the store's version, which grows with each save
 	baseKey    = "base"    // the version of the base file, if there is one
 
 	// Changes are merged into the base file once they exceed mergeSize plus 1/mergeRatio of its size.
@@ -49,7 +50,7 @@ type Store struct {
 	copies      []replica // the copy that was last read successfully comes first
 	needsRepair bool
 	unsaved     *io.SectionReader        // changes that an earlier Save could not write; they override the files
-	preloaded   lines                    // the files and unsaved merged in memory, after Preload
+	preloaded   lines                    // after Preload: the files' lines, merged with the unsaved changes
 	pending     lines                    // the caller's changes, which override everything else
 	files       map[*os.File]os.FileInfo // the open files, with their metadata at the time of opening
 	lock        *lockedfile.File
@@ -301,7 +302,7 @@ func (s *Store) write(changes lines) error {
 		path := filepath.Join(s.dir, r.name)
 		write := atomicfile.WriteNoDirSync
 		if base != nil {
-			write = atomicfile.Write // a power cut must not leave both copies with the wrong base
+			write = atomicfile.Write // sync the directory, so that a power cut cannot leave both copies with the wrong base file
 			if err := write(path+baseSuffix, base, 0o600); err != nil {
 				return err
 			}

@@ -40,7 +40,7 @@ type Host struct {
 	Enrolment  statement.Proof
 	Report     *statement.Proof // the host's newest report of its keys
 	Removal    *statement.Proof
-	IsImported bool // an earlier release verified it, perhaps by weaker rules
+	IsImported bool // an earlier release verified the host, perhaps with weaker checks
 }
 
 func (h *Host) derivedLines() lines {

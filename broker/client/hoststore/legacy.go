@@ -42,7 +42,8 @@ func (s *Store) importLegacy() {
 		case strings.HasPrefix(pattern, "~"), values == "-\n": // skip index lines and deleted hosts
 		case values == "\n":
 			state.Pools = append(state.Pools, policy.NamePattern(pattern))
-		case indexed == "" || strings.HasPrefix(indexed, key+"\t"): // otherwise it is left over from an earlier machine
+		// Skip a line that the index contradicts, because it is left over from an earlier machine.
+		case indexed == "" || strings.HasPrefix(indexed, key+"\t"):
 			s.importHost(names, values)
 		}
 	}
@@ -50,7 +51,8 @@ func (s *Store) importLegacy() {
 	state.Listed, _ = strconv.ParseUint(strings.TrimSpace(s.legacyText("hosts-listed")), 10, 64)
 	state.PoolsListed, _ = statement.ParseTime(strings.TrimSpace(s.legacyText("pools-listed")))
 	_ = json.Unmarshal([]byte(s.legacyText("hosts-progress")), &state.Progress)
-	// 0.4.0 may have moved its position past a removal, so all changes are fetched again.
+	// Release 0.4.0 may have skipped a removal when it saved its position, so reset the position and fetch all changes
+	// again.
 	state.Progress = Progress{IsLarge: state.Progress.IsLarge}
 	importTable(s, LeftPool, "pools-left")
 	importTable(s, FormerHosts, "hosts-former")
@@ -58,11 +60,11 @@ func (s *Store) importLegacy() {
 	prunedUntil, removals, _ := strings.Cut(s.legacyText("hosts-removed"), "\n")
 	state.PrunedUntil, _ = statement.ParseTime(prunedUntil)
 	for line := range strings.Lines(removals) {
-		fields := strings.Split(line, "\t") // identity, name, time of the token, expiry, removal
+		fields := strings.Split(line, "\t") // the fields are identity, name, token time, expiry and signed removal
 		if len(fields) != 5 {
 			continue
 		}
-		proof, _ := statement.ParseProof([]byte(fields[4])) // the machine stays removed even if this is damaged
+		proof, _ := statement.ParseProof([]byte(fields[4])) // the machine stays removed even if its signed removal is damaged
 		Removals.Put(s, statement.Key(fields[0]), &proof)
 		name := statement.HostName(fields[1])
 		if token, _ := statement.ParseTime(fields[2]); token > RemovedTokens.Get(s, name) {

@@ -48,7 +48,8 @@ type Former struct {
 	By       statement.Person `json:"by"`
 	At       statement.Time   `json:"at"`
 	Why      string           `json:"why"`
-	Revision uint64           `json:"revision"` // the policy revision at the removal, the last that the machine knows
+	// The policy revision at the time of removal, which is the last revision that the machine knows.
+	Revision uint64 `json:"revision"`
 
 	Pool      statement.PoolName `json:"pool"`
 	Labels    map[string]string  `json:"labels"`

@@ -15,9 +15,10 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// ForAccount returns a helpful error if typed is not a role but an account that some roles give on all the hosts, by
-// login or sudo. If the user is eligible for some of these roles, the error names only those. It returns nil if there
-// is no such role. A host's Labels may be nil if the caller does not know them.
+// ForAccount returns a helpful error if the user typed an account name instead of a role. The error names the roles
+// that give that account on all the hosts, by login or sudo. If the user is eligible for some of these roles, it names
+// only those. ForAccount returns nil if there is no such role. A host's Labels may be nil if the caller does not know
+// them.
 func ForAccount(doc *policy.Document, person statement.Person, typed statement.RoleName,
 	hosts ...broker.Host) *broker.Error {
 	roles := slices.DeleteFunc(doc.RolesGiving(statement.Account(typed), policy.Selector{Any: true}),

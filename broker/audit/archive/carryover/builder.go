@@ -25,7 +25,7 @@ type Builder struct {
 	kept  map[slot]Kept
 }
 
-// NewBuilder returns a Builder that continues from a snapshot, or starts with the first event if from is nil.
+// NewBuilder returns a Builder that continues from a snapshot. With a nil snapshot, it starts at the first event.
 func NewBuilder(from *Carryover) (*Builder, error) {
 	state, err := from.State()
 	if err != nil {
@@ -66,7 +66,8 @@ func (b *Builder) Add(leaf []byte) error {
 }
 
 func (b *Builder) keep(e event.Event, leaf []byte) {
-	if enrolled, is := e.(*event.HostEnrolled); is { // forget the previous machine now, or the result would depend on when tidy ran
+	// Forget the previous machine with this name now, so that the snapshot does not depend on when b.tidy last ran.
+	if enrolled, is := e.(*event.HostEnrolled); is {
 		for _, kind := range ofEarlierMachine {
 			delete(b.kept, slot{aboutHost, string(enrolled.Host), kind})
 		}

@@ -24,7 +24,7 @@ type slot struct {
 type thing int
 
 const (
-	aboutDeployment thing = iota // kept for ever
+	aboutDeployment thing = iota // events about the deployment are kept for ever
 	aboutHost
 	aboutRequest
 	aboutReport // a break-glass session or a request made on a host, by the index of its report
@@ -71,8 +71,8 @@ func slotsOf(ev event.Event) []slot {
 	return nil
 }
 
-// slotsOfKeys returns a slot for each key of a block or unblock. The newest of these must be kept because brokers send
-// it to hosts, and the state does not store unblocks.
+// slotsOfKeys returns a slot for each key in a block or unblock message. The newest message about each key must be
+// kept, because brokers send it to hosts and the state does not store unblocks.
 func slotsOfKeys(p statement.Proof) (slots []slot) {
 	var block statement.Block
 	_ = json.Unmarshal(p.Payload, &block) // the state machine has already validated the payload

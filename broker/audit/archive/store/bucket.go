@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	attempts       = 4 // for each request, to outlast a brief outage
+	attempts       = 4 // how often each request is tried, to outlast a brief outage
 	firstPause     = 200 * time.Millisecond
 	requestTimeout = 10 * time.Minute // for each attempt, which may transfer a large file
 	maxAnswer      = 4 << 20          // size limit of responses other than file contents
@@ -34,8 +34,8 @@ const (
 // bucket is a Place in an S3-compatible bucket.
 type bucket struct {
 	settings
-	root   url.URL // without a slash at its end
-	prefix string  // empty, or with a slash at its end
+	root   url.URL // has no trailing slash
+	prefix string  // empty, or ends with a slash
 	client *http.Client
 	now    func() time.Time
 
@@ -45,7 +45,7 @@ type bucket struct {
 var errNotImplemented = errors.New("the server does not implement this request")
 
 // openBucket opens BUCKET/PREFIX. It accepts only names that need no escaping, because servers differ in how they sign
-// others.
+// escaped names.
 func openBucket(at string, getenv func(string) string, now func() time.Time) (*bucket, error) {
 	if !regexp.MustCompile(`^[a-z0-9][a-z0-9.-]+[a-z0-9](/[\w-][\w.-]*)*/?$`).MatchString(at) {
 		return nil, fmt.Errorf("invalid location s3://%.80s: expected s3://BUCKET/PREFIX, using only letters, digits "+
@@ -135,7 +135,7 @@ func (b *bucket) query(ctx context.Context, query url.Values, into any) error {
 
 type request struct {
 	method   string
-	key      string // empty: the bucket itself
+	key      string // the object's key; empty for a request about the bucket itself
 	query    url.Values
 	body     []byte
 	ifAbsent bool

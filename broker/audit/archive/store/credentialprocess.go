@@ -29,7 +29,7 @@ type credentialProcess struct {
 	mu      sync.Mutex // held while the command runs, so that parallel requests cause only one prompt
 	keys    credentials.Credentials
 	renewAt time.Time
-	failure error // permanent, because otherwise every remaining file would prompt again
+	failure error // a failure is never retried, because every remaining file would prompt the user again
 }
 
 // current returns the credentials, and renews them first if they are about to expire.
@@ -60,7 +60,7 @@ func (p *credentialProcess) renew(ctx context.Context, now func() time.Time) err
 		return fmt.Errorf("printed credentials that expired at %s; log in again, and check this computer's clock",
 			p.keys.Expires.Format(time.RFC3339))
 	}
-	// A command with its own cache may return credentials that are already within the margin.
+	// A command with its own cache may return credentials that expire sooner than renewalMargin.
 	p.renewAt = p.keys.Expires.Add(-min(renewalMargin, left/2))
 	return nil
 }
@@ -73,7 +73,7 @@ func (p *credentialProcess) run(ctx context.Context) ([]byte, error) {
 	cmd := shellCommand(ctx, p.command)
 	cmd.Stdout = &stdout
 	cmd.Stderr = &stderr
-	cmd.WaitDelay = time.Second // a browser that it started may keep the output open
+	cmd.WaitDelay = time.Second // a browser that the command started may keep the output open
 
 	switch err := cmd.Run(); {
 	case max(len(stdout), len(stderr)) > maxProcessOutput:

@@ -22,7 +22,7 @@ import (
 // settings say how to reach a bucket.
 type settings struct {
 	keys     credentials.Credentials
-	process  *credentialProcess // nil: use keys
+	process  *credentialProcess // if nil, the static credentials in the keys field are used
 	region   string
 	endpoint string // empty for Amazon S3
 	caBundle string // a file name; if empty, the system's CAs are used

@@ -9,7 +9,8 @@ import (
 )
 
 // Some servers, such as Backblaze B2, refuse If-None-Match. There, another writer can create a file between our check
-// and our write. We cannot prevent that, so we write only to a bucket that keeps both versions, and report it.
+// and our write. We cannot prevent that race, so we write only to a bucket that keeps both versions, and report any
+// conflict.
 
 // checkVersioning verifies, before anything is written, that a replaced file would be kept and noticed.
 func (b *bucket) checkVersioning(ctx context.Context, key string) error {
