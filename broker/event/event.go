@@ -13,7 +13,7 @@ const Version = 1
 type Header struct {
 	V     int              `json:"v"`
 	Index uint64           `json:"index"` // position in the audit log, from 0
-	At    statement.Time   `json:"at"`    // State.Now once the event is applied
+	At    statement.Time   `json:"at"`    // the state machine's time (State.Now) after this event is applied
 	Kind  broker.EventKind `json:"kind"`
 }
 
@@ -22,12 +22,12 @@ func (h Header) Head() Header { return h }
 
 func (h *Header) stamp(with Header) { *h = with }
 
-// Event is one thing that happened: a pointer to a type that kinds.go lists. Nobody changes it once Decide has returned
-// it. Its encoding is a leaf of the audit log: golden files freeze the field order.
+// Event is one entry in the audit log. It is a pointer to a type that kinds.go lists, and must not be modified after
+// Decide returns it. An event's encoding is a leaf of the log's Merkle tree, so golden files freeze the field order.
 type Event interface {
 	// Head returns the version, index, time and kind.
 	Head() Header
-	// stamp sets the head; see Stamp.
+	// stamp sets the event's header; see Stamp.
 	stamp(with Header)
 }
 
@@ -66,7 +66,7 @@ type RequestApproved struct {
 type RequestDenied struct {
 	Header  `json:",embed"`
 	Request broker.RequestID `json:"request"`
-	Person  statement.Person `json:"person"` // who denied
+	Person  statement.Person `json:"person"` // the user who denied the request
 }
 
 // RequestWithdrawn records that the requester withdrew a request.
@@ -103,10 +103,11 @@ type GrantReturned struct {
 // it.
 type GrantRevoked struct {
 	Header `json:",embed"`
-	Grant  broker.GrantID        `json:"grant"`
-	Person statement.Person      `json:"person,omitzero"` // none when the policy revoked it
-	Why    broker.Reason         `json:"why"`
-	Checks broker.ProposerChecks `json:"judged,omitzero"` // the leader's checks, if revoked at its scheduled start
+	Grant  broker.GrantID   `json:"grant"`
+	Person statement.Person `json:"person,omitzero"` // who revoked the grant; empty if a policy revision did
+	Why    broker.Reason    `json:"why"`
+	// Checks holds the results of the leader's checks, if the grant was revoked at its scheduled start.
+	Checks broker.ProposerChecks `json:"judged,omitzero"`
 	// Proof is nil if the policy revoked the grant, or if it ended together with the grant that it extends.
 	Proof *statement.Proof `json:"proof"`
 }
@@ -123,7 +124,7 @@ type CertificateIssued struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID   `json:"grant"`
 	Key    statement.Key    `json:"key"`
-	Proof  *statement.Proof `json:"proof"` // the certificate statement; null when the request named the key
+	Proof  *statement.Proof `json:"proof"` // the signed certificate request; nil if the access request named the key
 }
 
 // PolicyAdopted records that a new policy revision took effect.
@@ -134,10 +135,12 @@ type PolicyAdopted struct {
 	Founding uint64          `json:"founding,omitzero"` // first event only: the revision that lists the initial brokers
 	Proof    statement.Proof `json:"proof"`
 
-	// These fields are set from rules 7 on, if the policy has stewards.delay.
-	Announced statement.Time   `json:"announced,omitzero"`  // when the revision's delay began
-	StoppedBy statement.Person `json:"stopped_by,omitzero"` // the steward who signed this revision only to cancel the delayed one
-	Overtakes bool             `json:"overtakes,omitzero"`  // took effect at once, discarding the stewards' delayed revision
+	// The following fields are set from rules version 7 on, if the policy has stewards.delay.
+	Announced statement.Time `json:"announced,omitzero"` // when the revision's delay began
+	// StoppedBy is set if this revision only cancels a delayed revision. It names the steward who signed.
+	StoppedBy statement.Person `json:"stopped_by,omitzero"`
+	// Overtakes is true if this revision took effect at once and discarded the stewards' delayed revision.
+	Overtakes bool `json:"overtakes,omitzero"`
 }
 
 // PolicyAnnounced records that the next revision will take effect after a delay. PolicyAdopted follows then, unless
@@ -145,15 +148,15 @@ type PolicyAdopted struct {
 type PolicyAnnounced struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
-	From     statement.Time  `json:"from"` // when it comes into force
+	From     statement.Time  `json:"from"` // when the revision takes effect
 	Proof    statement.Proof `json:"proof"`
 
-	// Stewards lists who signed the revision (from rules 7). It is empty if custodians signed instead.
+	// Stewards lists who signed the revision (from rules version 7). It is empty if custodians signed instead.
 	Stewards []statement.Person `json:"stewards,omitempty"`
 }
 
-// PolicyForked: the stewards signed two policies with the same number. Brokers grant nothing until a later revision is
-// adopted. Only rules before 9 record it.
+// PolicyForked records that the stewards signed two revisions with the same number. Brokers grant nothing until a later
+// revision is adopted. This event is logged only before rules version 9.
 type PolicyForked struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
@@ -172,7 +175,7 @@ type HostEnrolled struct {
 type HostReported struct {
 	Header `json:",embed"`
 	Host   statement.HostName `json:"host"`
-	Missed uint64             `json:"missed,omitzero"` // sequence numbers that never arrived: withheld or lost
+	Missed uint64             `json:"missed,omitzero"` // how many earlier reports were withheld or lost
 	Proof  statement.Proof    `json:"proof"`
 }
 
@@ -186,7 +189,7 @@ type BrokerAdded struct {
 	Proof    statement.Proof      `json:"proof"`
 }
 
-// BrokerRemoved: an operator removed a broker's disk from the cluster for ever.
+// BrokerRemoved records that an operator permanently removed a broker's disk from the cluster.
 type BrokerRemoved struct {
 	Header `json:",embed"`
 	Broker statement.BrokerName `json:"broker"`
@@ -206,15 +209,16 @@ type RulesRaised struct {
 // StatementRefused records that a user's or host's message was refused, although it was recent and correctly signed.
 type StatementRefused struct {
 	Header    `json:",embed"`
-	Hash      statement.Hash        `json:"hash"`
-	Statement statement.Kind        `json:"statement"`
-	Person    statement.Person      `json:"person,omitzero"`
-	Host      statement.HostName    `json:"host,omitzero"`
-	Error     broker.Kind           `json:"error"`
-	Why       broker.Reason         `json:"why"`
-	Hint      *string               `json:"hint,omitzero"` // rules 4 only; later rules derive the hint from the code in Why
-	Checks    broker.ProposerChecks `json:"judged,omitzero"`
-	Proof     statement.Proof       `json:"proof"`
+	Hash      statement.Hash     `json:"hash"`
+	Statement statement.Kind     `json:"statement"`
+	Person    statement.Person   `json:"person,omitzero"`
+	Host      statement.HostName `json:"host,omitzero"`
+	Error     broker.Kind        `json:"error"`
+	Why       broker.Reason      `json:"why"`
+	// Hint is set only under rules version 4. Later versions derive the hint from the code in Why.
+	Hint   *string               `json:"hint,omitzero"`
+	Checks broker.ProposerChecks `json:"judged,omitzero"`
+	Proof  statement.Proof       `json:"proof"`
 }
 
 // EpochBegun records that the deployment was restored from a copy of its audit log. The events directly after it end
@@ -232,10 +236,10 @@ type EpochBegun struct {
 type GrantStarted struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID        `json:"grant"`
-	Checks broker.ProposerChecks `json:"judged,omitzero"` // what the proposer checked, if the role has hours
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // the leader's checks, if the role is limited to certain hours
 }
 
-// GrantReviewed: somebody reviewed what was done under an emergency grant.
+// GrantReviewed records that a user reviewed the activity under an emergency grant.
 type GrantReviewed struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID   `json:"grant"`
@@ -280,7 +284,7 @@ type FactorReset struct {
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// HostRemoved: an operator removed a host. Its name is free again.
+// HostRemoved records that an operator removed a host. The host's name can be reused.
 type HostRemoved struct {
 	Header `json:",embed"`
 	Host   statement.HostName    `json:"host"`
@@ -293,7 +297,7 @@ type HostRemoved struct {
 // grants that those keys signed.
 type KeysBlocked struct {
 	Header `json:",embed"`
-	Person statement.Person `json:"person"` // who blocked them
+	Person statement.Person `json:"person"` // who blocked the keys
 	Of     statement.Person `json:"of"`
 	Proof  statement.Proof  `json:"proof"`
 }
@@ -314,7 +318,7 @@ type EligibilityReviewed AlertsAcknowledged
 // NotifyTested records that an operator requested a test notification to each destination.
 type NotifyTested AlertsAcknowledged
 
-// DrillAnnounced: an operator or an auditor said that custodians are about to test break-glass on a host.
+// DrillAnnounced records an operator's or auditor's notice that custodians are about to test break-glass on a host.
 type DrillAnnounced AlertsAcknowledged
 
 // RecordArchived records an operator's confirmation that the oldest events are archived, so brokers may delete them.

@@ -72,16 +72,19 @@ var kinds = map[Event]statement.Kind{
 
 const (
 	unsigned   statement.Kind = ""
-	anyMessage statement.Kind = "any" // the event itself names the kind
+	anyMessage statement.Kind = "any" // the kind of message varies, and is stored in the event
 )
 
 // description holds an event type's kind of signed message and the positions of its fields.
 type description struct {
 	message statement.Kind
-	fields  map[string][]int // for FieldByIndex, because FieldByName is too slow to call for each event of an audit log
+	// Fields maps a field's name to its index for reflect's FieldByIndex. FieldByName is too slow to call for every
+	// event.
+	fields map[string][]int
 }
 
-// structTypes and descriptions are built on first use, because ssh starts pim-ssh before each connection.
+// structTypes and descriptions are built on first use to keep startup fast, because ssh runs pim-ssh before each
+// connection.
 var structTypes = sync.OnceValue(func() map[broker.EventKind]reflect.Type {
 	byName := map[broker.EventKind]reflect.Type{}
 	for e := range kinds {
@@ -103,7 +106,7 @@ var descriptions = sync.OnceValue(func() map[reflect.Type]description {
 	return byType
 })
 
-// descriptionOf returns the zero description for nil.
+// descriptionOf returns the description of an event's type, or the zero description if e is nil.
 func descriptionOf(e Event) description { return descriptions()[reflect.TypeOf(e)] }
 
 func kindOf(e Event) broker.EventKind { return broker.EventKind(reflect.TypeOf(e).Elem().Name()) }
@@ -119,8 +122,8 @@ func newEvent(kind broker.EventKind) (Event, error) {
 	return reflect.New(structType).Interface().(Event), nil
 }
 
-// Field returns one of the fields that mean the same in every kind of event, which the package's comment lists. It
-// returns the zero value if the event has no field of that name and type.
+// Field returns an event's field by name, or the zero value if the event has no field of that name and type. Use it for
+// the fields that mean the same in every kind of event, which the package comment lists.
 func Field[T any](e Event, name string) T {
 	value, _ := findField[T](e, name)
 	return value
@@ -134,8 +137,8 @@ func findField[T any](e Event, name string) (none T, found bool) {
 	return reflect.TypeAssert[T](reflect.ValueOf(e).Elem().FieldByIndex(index))
 }
 
-// ProofOf returns the signed message in an event. An event without one follows from the event before it, from the time,
-// or from a command that the leader made.
+// ProofOf returns the signed message in an event, if any. An event has no signed message if it was caused by the
+// previous event, by the passage of time, or by the leader's own command.
 func ProofOf(e Event) (statement.Proof, bool) {
 	if optional := Field[*statement.Proof](e, "Proof"); optional != nil {
 		return *optional, true

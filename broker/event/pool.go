@@ -5,11 +5,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HostRenewed: a host of a pool enrolled again with the identity that it had. It stays the same host.
+// HostRenewed records that a pool host enrolled again with the same identity key. It remains the same host.
 type HostRenewed struct {
 	Header   `json:",embed"`
 	Host     statement.HostName    `json:"host"`
-	Returned bool                  `json:"returned,omitzero"` // it had been dropped
+	Returned bool                  `json:"returned,omitzero"` // the host had been dropped from its pool
 	Checks   broker.ProposerChecks `json:"judged,omitzero"`
 	Proof    statement.Proof       `json:"proof"`
 }
@@ -39,8 +39,9 @@ func ChangesEnrolment(e Event) bool {
 	return false
 }
 
-// JoinsOrLeaves is ChangesEnrolment without the renewals of hosts that had not left. Indexes list these events for each
-// host, so the result must never change for a released kind of event.
+// JoinsOrLeaves reports whether a host joins or leaves in an event. Unlike ChangesEnrolment, it ignores the renewal of
+// a host that is still enrolled. Indexes list these events for each host, so the result must never change for a
+// released kind of event.
 func JoinsOrLeaves(e Event) bool {
 	if renewed, is := e.(*HostRenewed); is {
 		return renewed.Returned

@@ -5,7 +5,7 @@ import (
 )
 
 // RevisionProposed records that a steward submitted the next policy revision for the other stewards to sign. It has no
-// effect until enough of them have. This event and the next two need rules 6.
+// effect until enough of them have. This event and the next two need rules version 6.
 type RevisionProposed struct {
 	Header   `json:",embed"`
 	Revision uint64           `json:"revision"`
@@ -19,7 +19,7 @@ type RevisionProposed struct {
 type RevisionSigned struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
-	Proof    statement.Proof `json:"proof"` // with all signatures so far
+	Proof    statement.Proof `json:"proof"` // the revision, with all signatures so far
 }
 
 // RevisionDeclined records that a steward rejected or withdrew the proposed revision.
@@ -27,6 +27,6 @@ type RevisionDeclined struct {
 	Header    `json:",embed"`
 	Revision  uint64           `json:"revision"`
 	Person    statement.Person `json:"person"`
-	Withdrawn bool             `json:"withdrawn,omitzero"` // Person is the steward who proposed it
+	Withdrawn bool             `json:"withdrawn,omitzero"` // Person is the steward who proposed the revision
 	Proof     statement.Proof  `json:"proof"`              // a denial that names the revision's hash
 }

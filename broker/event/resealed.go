@@ -5,10 +5,10 @@ import (
 )
 
 // FactorsResealed records that the leader re-encrypted users' TOTP seeds for the brokers in the current policy. As with
-// every TOTP check, the leader is trusted to have done so correctly. It needs rules 6.
+// every TOTP check, the leader is trusted to have done so correctly. This event needs rules version 6.
 type FactorsResealed struct {
 	Header `json:",embed"`
-	Seeds  []ResealedSeed `json:"seeds"` // sorted by person; 1 to MaxResealed
+	Seeds  []ResealedSeed `json:"seeds"` // between 1 and MaxResealed seeds, sorted by user
 }
 
 // ResealedSeed is a user's unchanged TOTP seed and recovery codes, encrypted into a new age file.

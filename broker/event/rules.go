@@ -6,21 +6,21 @@ import (
 	"pim-ssh/broker"
 )
 
-// Rules is the newest version of the rules that this code knows. The version in force is replicated (State.Rules), so
-// that brokers of two builds decide alike until an operator raises it. What a version decides is frozen: a later build
-// must give the same events to the byte. A command made under an unknown version stops the broker: applying it might
-// make its state differ from that of the others.
+// Rules is the newest rules version that this build knows. The version in force is replicated (State.Rules), so brokers
+// of different builds make the same decisions until an operator raises it. Each version's behaviour is frozen: a later
+// build must produce byte-identical events. A broker stops at a command with an unknown version, because applying the
+// command might make its state diverge from the other brokers'.
 //
-// Rules 4 log reasons as text, and rules 5 as codes. packaging/doc/dev/formats.md lists what later rules add.
+// Version 4 logs reasons as text, and version 5 as codes. packaging/doc/dev/formats.md lists what later versions add.
 const Rules = 9
 
-// OldestRules is the version under which release 0.1.0 begins a deployment.
+// OldestRules is the rules version of a deployment created by release 0.1.0.
 const OldestRules = 4
 
 // MaxSkew is how many seconds a command's time may be ahead of a broker's own clock. Beyond that, the broker raises an
 // alert and stops timestamping commands.
 const MaxSkew = broker.MaxSkew
 
-// ErrUnknownVersion is the error for an event, a command or a snapshot that only a later release can read. It stops a
-// broker: if it went on, its state would differ from that of the others.
+// ErrUnknownVersion is the error for an event, command or snapshot that only a later release can read. A broker stops
+// on this error, because its state would otherwise diverge from the other brokers'.
 var ErrUnknownVersion = errors.New("written by a newer pim-brokerd")

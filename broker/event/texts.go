@@ -2,7 +2,7 @@ package event
 
 import "pim-ssh/broker"
 
-// WithTexts returns the event with its reason codes replaced by text, as rules 4 logged them. It is for human readers
+// WithTexts returns the event with its reason codes replaced by text, as rules version 4 logged them. It is for human readers
 // and for programs that do not know the codes.
 func WithTexts(e Event) Event {
 	withText := func(r broker.Reason) broker.Reason { return broker.Reason{Text: r.String()} }

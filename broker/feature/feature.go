@@ -7,18 +7,18 @@
 // newest version.
 package feature
 
-// Features of rules 5 (release 0.2.0).
+// Features of rules version 5 (release 0.2.0).
 const (
 	ReasonCodes          = 5 // reasons are logged as codes instead of text
 	StatementsOf020      = 5 // the statements and fields that release 0.2.0 added
-	PolicyVersion4       = 5 // policies of version 4
+	PolicyVersion4       = 5 // brokers accept version 4 of the policy format
 	DuplicatesByTerms    = 5 // requests are duplicates only if their times, reasons and tickets match too
 	AnnouncementsToHosts = 5 // hosts are told of revisions that are waiting to take effect
 	StreamCopyDetection  = 5 // brokers notice when two machines connect with one host's identity
 	BreakglassReports    = 5 // brokers accept reports of break-glass sessions
 )
 
-// Features of rules 6 (release 0.3.0).
+// Features of rules version 6 (release 0.3.0).
 const (
 	StatementsOf030    = 6 // the statements and fields that release 0.3.0 added
 	Proposals          = 6 // brokers hold policy revisions that still need signatures
@@ -26,8 +26,8 @@ const (
 	BlockingFormerKeys = 6 // a key can be blocked after it has left the policy
 	RefusalSums        = 6 // one event can summarize many refusals
 	DiskWarnings       = 6 // an event warns that a broker's disk is filling
-	EndedRequestLimit  = 6 // each user may have only so many ended requests in the state
-	UsagePruning       = 6 // old usage is dropped from the state
+	EndedRequestLimit  = 6 // the state keeps a limited number of ended requests for each user
+	UsagePruning       = 6 // old usage of roles' time budgets is dropped from the state
 	TOTPReencryption   = 6 // TOTP seeds are re-encrypted when the set of brokers changes
 	Compression        = 6 // disks may hold compressed data, which would prevent a downgrade under older rules
 	RecordingHashes    = 6 // brokers accept the hashes of a recording's chunks
@@ -37,10 +37,10 @@ const (
 	UnreadyCauses      = 6 // clients can read why a host refuses a role
 )
 
-// Features of rules 7 (release 0.4.0).
+// Features of rules version 7 (release 0.4.0).
 const (
 	StatementsOf040  = 7 // the statements and fields that release 0.4.0 added
-	ReportFields     = 7 // reports carry their facts in fields
+	ReportFields     = 7 // host reports carry their details in structured fields
 	QuietAlerts      = 7 // ordinary use raises fewer alerts
 	RetentionDelay   = 7 // a shorter retention period takes effect only after a delay
 	HostDailyLimit   = 7 // a hard daily limit on what a host adds to the audit log
@@ -51,7 +51,7 @@ const (
 	UnblockEndsSSO   = 7 // SSO sessions from before an unblock stay invalid
 )
 
-// Features of rules 8 (release 0.5.0).
+// Features of rules version 8 (release 0.5.0).
 const (
 	StatementsOf050      = 8 // the statements and fields that release 0.5.0 added
 	TokenBatches         = 8 // one signature covers many host tokens
@@ -61,9 +61,9 @@ const (
 	OnCallBotApprovals   = 8 // alerts recognize approvals by the on-call bot
 	DenialsByRevokers    = 8 // whoever may revoke a grant may also see and deny its request
 	BlockingWaitingKeys  = 8 // the keys of a waiting revision can be blocked
-	HookDemandCheck      = 8 // a request is refused if a hook demands more approvals than it can get
+	HookDemandCheck      = 8 // a request is refused if a hook demands more approvals than are possible
 	RelabelledHostEnds   = 8 // a relabelled host can still confirm that a grant has ended
-	ExtensionTracking    = 8 // a grant is kept for as long as its extensions, which can be found through it
+	ExtensionTracking    = 8 // a grant is kept as long as its extensions are, so that the grant leads to them
 	EnrolmentPinCheck    = 8 // a token is refused if a waiting revision removes the key that signed it
 	ExpiringDisallowed   = 8 // a pending request expires when a revision no longer allows it
 	VerifiedHostRemovals = 8 // the removal of a host keeps what is needed to verify its history
@@ -71,13 +71,15 @@ const (
 	PackedSnapshots      = 8 // snapshots hold the policy's revisions in packed form
 )
 
-// Features of rules 9 (release 0.6.0).
+// Features of rules version 9 (release 0.6.0).
 const (
-	LessAlertNoise       = 9 // more routine revisions, one open alert per subject, and the most dangerous change first
+	// More revisions count as routine, each subject has at most one open alert, and the most dangerous change is listed
+	// first.
+	LessAlertNoise       = 9
 	CriticalExpiryAlerts = 9 // expiry alerts are critical in the policy's last week
 	ReviewAwareAlerts    = 9 // alerts about unused eligibility take account of the role's reviews
 	OutdatedPinCheck     = 9 // a revision with outdated pins is refused, and so is a removal that would outdate them
-	RefusingPolicyRaces  = 9 // a second revision with the same number is only refused
+	RefusingPolicyRaces  = 9 // a second revision with the same number is refused without logging a fork
 	EndingExtensions     = 9 // when the policy ends a grant, its extensions end too
 	ExpiringScheduled    = 9 // a scheduled request expires at the end of its window
 	OwnReviews           = 9 // the only admin may close their own alerts and reviews

@@ -40,7 +40,8 @@ func (s *State) ChainFor(who Signer, now statement.Time) policy.Chain {
 	return s.chain.As(who.SignIn).Holding(who.Person, slices.Sorted(maps.Keys(s.AdminWindows(who, now)))...)
 }
 
-// requireAdmin is broker.RequireAdmin for the signer of the statement that is being decided.
+// requireAdmin checks that the signer of the current message has one of the given admin duties; see
+// broker.RequireAdmin.
 func (t *transition) requireAdmin(otherwise error, admins ...statement.Admin) error {
 	return broker.RequireAdmin(t.chain.Current(), t.signer.Person, otherwise, admins...)
 }

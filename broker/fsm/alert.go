@@ -46,8 +46,8 @@ func (s *State) applyAlert(e *event.GrantAlerted) {
 	})
 }
 
-// logNotice logs an operator's or auditor's message that changes no state. Alerts and notifications follow from the audit
-// log, and the sessions of a drill wait for a review as all others do.
+// logNotice logs a message from an operator or auditor that changes no state. No state is needed, because alerts and
+// notifications are derived from the audit log, and a drill's sessions await review like any other break-glass session.
 func (t *transition) logNotice(e event.Event) error {
 	if err := t.requireOperatorOrAuditor(); err != nil {
 		return err

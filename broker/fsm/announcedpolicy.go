@@ -9,16 +9,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Announced is the next policy revision while it waits for its delay. It comes into force at From, unless a
-// revision that does not wait is adopted before. Only the first such revision is announced: if a second one could replace it,
-// the two could keep each other from ever coming into force.
+// Announced is a policy revision that is waiting for its delay to pass. It takes effect at From, unless a revision that
+// needs no delay is adopted first. A second delayed revision cannot replace it, because the two could then keep each
+// other from ever taking effect.
 type Announced struct {
 	Revision uint64          `json:"revision"`
 	Index    uint64          `json:"index"` // index of the PolicyAnnounced event
 	From     statement.Time  `json:"from"`
 	Proof    statement.Proof `json:"proof"`
 
-	Stewards []statement.Person `json:"stewards,omitempty"` // as in event.PolicyAnnounced
+	Stewards []statement.Person `json:"stewards,omitempty"` // who signed the revision; empty if custodians did
 }
 
 // Announced returns the announced revision, if there is one.
@@ -75,13 +75,13 @@ func (s *State) stewardsAnnounced(revision statement.Hash) bool {
 	return s.announced != nil && len(s.announced.Stewards) > 0 && s.announced.Proof.Hash() == revision
 }
 
-// stoppedBy returns the steward who signed the newest revision if that revision cancels a delayed one, and ""
-// otherwise.
+// stoppedBy returns the steward who cancelled a delayed revision by signing the newest revision. It returns "" if the
+// newest revision cancels nothing.
 func stoppedBy(next policy.Chain, p statement.Proof) statement.Person {
 	if next.Current().Stops == "" {
 		return ""
 	}
-	signers, _ := statement.OpenPayload(statement.KindPolicy, p)    // the chain has verified them
+	signers, _ := statement.OpenPayload(statement.KindPolicy, p)    // the signatures were already verified
 	signed, _ := next.Current().Signatures(next.Current(), signers) // a cancelling revision has the same stewards
 	return signed.Stewards[0]
 }

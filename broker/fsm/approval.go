@@ -77,8 +77,8 @@ func (s *State) lacksCode(doc *policy.Document, r *Request) func(decision statem
 	return func(decision statement.Hash) bool { return demanded && !slices.Contains(r.ApprovedWithCode, decision) }
 }
 
-// dropWithoutCode removes from checked the approvals that lack a required TOTP code. now lists the decisions being
-// filed by this command, whose codes have just been checked.
+// dropWithoutCode removes approvals that lack a required TOTP code from the checked grant proof. It keeps the decisions
+// in the now parameter, because the current command has just checked their codes.
 func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier, now ...statement.Hash) {
 	lacksCode := t.state.lacksCode(t.chain.Current(), r)
 	checked.DropApprovals(func(a broker.Approval) bool {
@@ -95,8 +95,9 @@ func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool
 	})
 }
 
-// decisionsOf returns the approver's earlier decisions, under any name. If the approver now signs with a key listed in
-// the policy, it ignores decisions made through SSO alone, because the listed key may carry more authority.
+// decisionsOf returns the approver's earlier decisions on a request, including those made under another user name. If
+// the approver now signs with a key listed in the policy, decisions made through SSO alone are ignored, because the
+// listed key may carry more authority.
 func (s *State) decisionsOf(r *Request, approver Signer) []broker.Approval {
 	return slices.DeleteFunc(s.approvalsOf(r), func(d broker.Approval) bool {
 		return !approver.mayBe(approverOf(d)) || (approver.Listed() && !approverOf(d).Listed())
@@ -140,7 +141,7 @@ func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p st
 	return t.openGrant(checked, dossier, o.Hash)
 }
 
-// checkDecider refuses a user who cannot decide a request now. From rules 8, whoever could revoke the grant can deny
+// checkDecider refuses a user who cannot decide a request now. From rules version 8, whoever could revoke the grant can deny
 // the request, even after approving it.
 func (t *transition) checkDecider(r *Request, d statement.Decision) error {
 	if t.rules >= feature.DenialsByRevokers && d.Verdict == statement.Deny && broker.MayRevoke(t.chain.Current(), d.Person, r.Body.Role) {

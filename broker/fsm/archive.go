@@ -27,7 +27,7 @@ func (a Archived) Body() statement.Archive { return bodyOf[statement.Archive](a.
 // Archived returns the most recent archive confirmations, oldest first.
 func (s *State) Archived() []Archived { return slices.Clone(s.cluster.Archived) }
 
-// KnownHostNames returns the names of the enrolled hosts, and of those that can come back to their pool.
+// KnownHostNames returns the names of enrolled hosts, and of dropped hosts that may still rejoin their pool.
 func (s *State) KnownHostNames() map[statement.HostName]bool {
 	names := make(map[statement.HostName]bool, s.hosts.len())
 	for h := range s.hosts.values() {
@@ -77,7 +77,8 @@ func (s *State) retentionUnder(doc *policy.Document) policy.Retention {
 	return cmp.Or(s.cluster.Retention, policy.Retention{Keep: doc.KeepEvents()})
 }
 
-// followRetention delays a shorter retention in the revision just adopted. Before rules 7, it applies at once.
+// followRetention updates the retention period after a revision is adopted. From rules version 7 on, a shorter period
+// takes effect only after a delay.
 func (s *State) followRetention(before *policy.Document) {
 	if s.Rules() < feature.RetentionDelay || s.chain.Ref().Revision == 1 {
 		return

@@ -28,8 +28,8 @@ func (s *State) FirstListed(key statement.Key) (index uint64, isListed bool) {
 	return 0, false
 }
 
-// CheckNotBlocked refuses a blocked key. Signatures on policies are never checked with it: one operator could then lock
-// the stewards out.
+// CheckNotBlocked refuses a blocked key. This check is never applied to signatures on policies, because a single
+// operator could then lock the stewards out.
 func (s *State) CheckNotBlocked(key statement.Key) error {
 	if b, blocked := s.blocked[key]; blocked {
 		return broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.By)
@@ -46,7 +46,7 @@ func (s *State) checkSignerNotBlocked(o statement.Opened) error {
 	return s.CheckNotBlocked(o.Signers[0].Key)
 }
 
-// signerOf returns the key of a proof that Decide has verified before.
+// signerOf returns the key that signed a proof. Decide must already have verified the proof.
 func signerOf(p statement.Proof) statement.Key {
 	o, err := statement.Open(p)
 	if err != nil {
@@ -55,7 +55,7 @@ func signerOf(p statement.Proof) statement.Key {
 	return o.Signers[0].Key
 }
 
-// blockKeys decides a block. Before rules 6 only keys of the current policy can be blocked.
+// blockKeys handles a message that blocks keys. Before rules version 6, only keys in the current policy can be blocked.
 func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 	if err := broker.CheckMayBlock(t.chain.Current(), b); err != nil {
 		return err
@@ -79,8 +79,8 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 	return nil
 }
 
-// endBlocked ends each open request and grant for which refusal returns an error. It also ends the extensions of such a
-// grant, because otherwise access would come back at the grant's original end time.
+// endBlocked ends each open request and grant for which the refusal callback returns an error. It also ends the
+// extensions of such a grant, because otherwise access would come back at the grant's original end time.
 func (t *transition) endBlocked(by statement.Person, refusal func(*Request) error) {
 	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
 		r := t.state.requests[stem]
@@ -140,7 +140,7 @@ func (s *State) applyBlock(p statement.Proof) {
 }
 
 // checkBlockable refuses a key that does not belong to the user. A key that has left the policy can be blocked, because
-// hosts may still list it. From rules 8, so can a key that a pending revision would add.
+// hosts may still list it. From rules version 8, so can a key that a pending revision would add.
 func (t *transition) checkBlockable(of statement.Person, key statement.Key) error {
 	if slices.Contains(broker.Unblockable(t.chain.Current()), key) {
 		return broker.Refuse(broker.Denied, "block-custodian", key.Fingerprint())
@@ -152,7 +152,7 @@ func (t *transition) checkBlockable(of statement.Person, key statement.Key) erro
 	return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), of)
 }
 
-// isWaitingKey reports whether a revision that waits for signatures or for its delay gives a user a key.
+// isWaitingKey reports whether a proposed or delayed revision lists the key for the user.
 func (t *transition) isWaitingKey(of statement.Person, key statement.Key) bool {
 	lists := func(revision statement.Proof) bool {
 		doc, err := policy.Parse(revision.Payload)

@@ -32,8 +32,8 @@ func blockIn(b statement.SubjectBlock, at statement.Time) BlockedSubject {
 	return BlockedSubject{Of: b.Of, Issuer: b.Issuer, Subject: b.Subject, By: b.Person, At: at, Why: b.Why}
 }
 
-// blockableAs returns the identities under which an SSO login can be blocked, regardless of its key. It returns nil for
-// nil.
+// blockableAs returns the identities under which an SSO login can be blocked, regardless of its key. It returns nil if
+// s is nil.
 func blockableAs(s *policy.SignIn) []Holder {
 	switch {
 	case s == nil:
@@ -58,8 +58,8 @@ func (s *State) BlockedSubjects() []BlockedSubject {
 	})
 }
 
-// CheckSubjectNotBlocked refuses the ID token of a blocked subject or workload identity, and a token that predates its
-// unblock. A key listed in the policy still works without a token.
+// CheckSubjectNotBlocked refuses the ID token of a blocked SSO subject or workload identity. After an unblock, it still
+// refuses tokens issued before the unblock. A key listed in the policy still works without a token.
 func (s *State) CheckSubjectNotBlocked(signer Signer) error {
 	return cmp.Or(s.checkNoSubjectBlock(signer), s.checkAfterUnblock(signer))
 }
@@ -73,7 +73,8 @@ func (s *State) checkNoSubjectBlock(signer Signer) error {
 	return nil
 }
 
-// blockSubject decides a block. The subject need not have been seen before.
+// blockSubject handles a message that blocks an SSO subject or workload identity. Brokers need not have seen the
+// subject before.
 func (t *transition) blockSubject(body statement.SubjectBlock, p statement.Proof) error {
 	doc := t.chain.Current()
 	b := blockIn(body, t.now)
@@ -105,7 +106,8 @@ func (t *transition) unblockSubject(body statement.SubjectBlock, p statement.Pro
 	if owner, _ := doc.SubjectOwner(b.Issuer, b.Subject); owner == b.By || !doc.Steward(b.By) {
 		return broker.Refuse(broker.Denied, "subject-block-not-steward", b.By)
 	}
-	if blocked, is := t.state.blockedSubjects[b.holder()]; !is || blocked.Of != b.Of { // both events must name the same user
+	// The unblock must name the same user as the block did.
+	if blocked, is := t.state.blockedSubjects[b.holder()]; !is || blocked.Of != b.Of {
 		return broker.Refuse(broker.Missing, "subject-block-missing", b.Of)
 	}
 	t.addEvent(&event.SubjectUnblocked{Person: b.By, Of: b.Of, Proof: p})

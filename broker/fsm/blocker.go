@@ -11,8 +11,8 @@ import (
 // MaxBlockedPerHour is how many users one blocker can block within an hour.
 const MaxBlockedPerHour = 20
 
-// checkBlocker refuses everything that a blocker signs, except the block of a user within its limit. It accepts
-// whatever anybody else signs.
+// checkBlocker restricts a blocker (such as an HR system) to blocking users, up to MaxBlockedPerHour. Messages from
+// other signers always pass.
 func (t *transition) checkBlocker(body statement.Body) error {
 	if !t.chain.Current().Blocker(t.signer.Person) {
 		return nil
@@ -39,7 +39,8 @@ func (t *transition) checkBlockerSubject(b BlockedSubject) error {
 	if _, isMachine := doc.Machines[b.Of]; isMachine || doc.Issuers[b.Issuer].Client == "" {
 		return broker.Refuse(broker.Denied, "blocker-workload", b.By)
 	}
-	owner, _ := doc.SubjectOwner(b.Issuer, b.Subject) // Of is only a label, which the signer chooses
+	// Look up the subject's real owner, because b.Of is only a label that the signer chooses.
+	owner, _ := doc.SubjectOwner(b.Issuer, b.Subject)
 	err := cmp.Or(broker.CheckBlockerTarget(doc, b.By, owner), broker.CheckBlockerTarget(doc, b.By, b.Of))
 	if _, isRepeated := t.state.blockedSubjects[b.holder()]; err != nil || isRepeated {
 		return err
@@ -72,7 +73,8 @@ func (t *transition) checkBlockerLimit(next Holder) error {
 	return nil
 }
 
-// userOf returns the listed user who has a subject, or else the subject itself.
+// userOf returns the user whom the policy lists with the blocked subject. If there is no such user, it returns the
+// subject itself.
 func (t *transition) userOf(b BlockedSubject) Holder {
 	owner, _ := t.chain.Current().SubjectOwner(b.Issuer, b.Subject)
 	return cmp.Or(Holder(owner), b.holder())

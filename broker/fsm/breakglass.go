@@ -28,8 +28,8 @@ func (s *State) BreakglassSessions() []BreakglassSession {
 	return all
 }
 
-// needsRules5 reports whether brokers of release 0.1.0 cannot read a statement. Under rules 4 they may be in the same
-// cluster, so it is refused there without an event.
+// needsRules5 reports whether a message is too new for brokers of release 0.1.0. Under rules version 4 the cluster may
+// include such brokers, so the message is refused without logging an event.
 func needsRules5(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Report:
@@ -165,10 +165,11 @@ type BreakglassSession struct {
 	Session    string             `json:"session"` // the host's ID for the session, e-N
 	Report     statement.Hash     `json:"report"`  // hash of the host's report, to which a review refers
 	Index      uint64             `json:"index"`   // index of the event that holds the report
-	At         statement.Time     `json:"at"`      // by the host's clock, but no later than the event's time
+	At         statement.Time     `json:"at"`      // At is the report's time by the host's clock, capped at the time of the event.
 	Left       uint64             `json:"left,omitzero"`
-	Custodians []string           `json:"custodians,omitempty"` // whose keys opened the host
-	More       int                `json:"more,omitzero"`        // number of later sessions beyond MaxBreakglassSessions; see the audit log
+	Custodians []string           `json:"custodians,omitempty"` // the custodians who opened the session
+	// More counts later sessions that exceeded MaxBreakglassSessions and appear only in the audit log.
+	More int `json:"more,omitzero"`
 }
 
 // MaxBreakglassSessions limits how many break-glass sessions of one host are stored individually, because each stays until it is
@@ -190,7 +191,7 @@ func (e BreakglassSession) isBy(person statement.Person) bool {
 	return slices.Contains(e.Custodians, string(person))
 }
 
-// CheckNotCustodian refuses a reviewer who may be one of the custodians who entered.
+// CheckNotCustodian refuses a reviewer who may be one of the custodians who opened the session.
 func (e BreakglassSession) CheckNotCustodian(doc *policy.Document, reviewer statement.Person) error {
 	if e.isBy(reviewer) {
 		return broker.Refuse(broker.Denied, "review-own")

@@ -43,7 +43,7 @@ func (u *usage) dropAt() (at statement.Time) {
 	for _, one := range u.Windows {
 		at = max(at, one.Until.Add(policy.MaxPer))
 	}
-	return at - at%3600 + 3600 // so that sweepUsage runs at most once an hour
+	return at - at%3600 + 3600 // round up to the hour, so that sweepUsage runs at most hourly
 }
 
 func holderOf(g broker.Grant) Signer { return Signer{g.Person, g.SignIn} }
@@ -64,7 +64,8 @@ func (one usedWindow) over(now statement.Time) bool {
 // hashes all of them again.
 const maxWindows = 2000
 
-// Used returns how long a user has held a role in the last per seconds, plus the remaining time of their open grants.
+// Used returns how long a user has held a role recently, plus the remaining time of their open grants. The per
+// parameter says how far to look back.
 func (s *State) Used(who Signer, role statement.RoleName, per statement.Seconds,
 	now statement.Time) statement.Seconds {
 	total := statement.Seconds(0)

@@ -45,13 +45,13 @@ func (s *State) NewlySelecting(name statement.HostName, revision uint64) (found 
 	return found
 }
 
-// widestGrant returns a grant with all the hosts that a request can get under a revision.
+// widestGrant returns a hypothetical grant that covers every host that the request could get under the policy doc.
 func (r *Request) widestGrant(doc *policy.Document) broker.Grant {
 	return broker.Grant{Role: r.Body.Role, Hosts: r.Body.Hosts, Labels: r.Body.Labels, Reach: doc.Roles[r.Body.Role].Hosts}
 }
 
-// HostsOf returns the enrolled hosts that a request selects now, sorted. Iterate after the state's lock is released,
-// because labels are compared with every host.
+// HostsOf returns the enrolled hosts that a request selects now, sorted. Release the state's lock before iterating,
+// because matching labels scans every host.
 func (s *State) HostsOf(r Request) iter.Seq[*EnrolledHost] {
 	hosts := s.HostList()
 	if len(r.Body.Labels) == 0 {

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// From rules 7, each host has a ceiling: a hard limit on the bytes that it can add to the audit log in a day, even if
+// From rules version 7, each host has a ceiling: a hard limit on the bytes that it can add to the audit log in a day, even if
 // it is compromised. The event that reaches the ceiling is followed by a BudgetSpent with Ceiling set. For the rest of
 // the day, the host's reports are refused without an event. Hosts of every release then drop the report and skip its
 // sequence number, so the next accepted report reveals the gap.
@@ -16,13 +16,16 @@ import (
 // retry them later.
 
 const (
-	// defaultCeiling is about 500 000 sudo runs. It applies when the policy gives hosts no daily budget.
+	// defaultCeiling is a host's daily limit in bytes if the policy gives hosts no daily budget. It allows about 500
+	// 000 sudo runs.
 	defaultCeiling = 200_000_000
-	// ceilingReserve is enough for about 15 000 reports that a grant has ended.
+	// ceilingReserve is how many bytes of essential messages a host may send above its daily limit. It allows about 15
+	// 000 reports that a grant has ended.
 	ceilingReserve = 10_000_000
 )
 
-// ceilingOf returns 0 for a spender that has no ceiling.
+// ceilingOf returns the hard limit on the bytes that a host may add to the audit log in a day, or 0 if no limit
+// applies.
 func (s *State) ceilingOf(who event.Spender) int64 {
 	switch budget := s.budgetOf(who); {
 	case who.Host == "" || s.Rules() < feature.HostDailyLimit:
@@ -46,7 +49,7 @@ func (s *State) CeilingUntil(host statement.HostName, now statement.Time) statem
 	return tomorrow
 }
 
-// checkCeiling refuses what a host sends above its ceiling.
+// checkCeiling refuses messages from a host that has reached its hard daily limit, unless they may use the reserve.
 func (t *transition) checkCeiling(b statement.Body) error {
 	who := event.Spender{Host: b.Header().Host}
 	spent := t.spentToday(who)
@@ -60,7 +63,7 @@ func (t *transition) checkCeiling(b statement.Body) error {
 		if !passesCeiling(b, spent) {
 			return broker.Refuse(broker.Denied, "daily-ceiling-reached", who.Host, tomorrow)
 		}
-	case statement.Enrolment: // a host of a pool must renew, or return, before it can report an end
+	case statement.Enrolment: // A pool host must renew its enrolment, or rejoin, before it can report that a grant ended.
 		if t.state.identities[b.Identity] != who.Host && !t.state.wasDropped(who.Host, b.Identity) {
 			return nil // a different machine that uses the same name
 		}
@@ -72,10 +75,11 @@ func (t *transition) checkCeiling(b statement.Body) error {
 	return nil
 }
 
-// passesCeiling reports whether a report may use the reserve. A host reports new host keys only once, and nobody could
-// log in to it if they were lost.
+// passesCeiling reports whether a report is important enough to use the reserve above the host's daily limit. New host
+// keys qualify because they are reported only once, and nobody could log in if that report were lost.
 //
-// Any user can cause any number of recordings, so their final hashes get only the first half of the reserve.
+// Any user can cause any number of recordings, so the final hashes of recordings get only the first half of the
+// reserve.
 func passesCeiling(r statement.Report, spent spending) bool {
 	switch r.What {
 	case statement.GrantEnded, statement.ResidueFound, statement.HostKeysChanged:

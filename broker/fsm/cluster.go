@@ -27,7 +27,7 @@ type cluster struct {
 
 	Filling map[statement.BrokerName]statement.Time `json:"filling,omitempty"` // time of each broker's last disk warning
 
-	// Retention is how long events are kept. It is set only if a revision has shortened that time (from rules 7).
+	// Retention is how long events are kept. It is set only if a revision has shortened that time (from rules version 7).
 	Retention policy.Retention `json:"retention,omitzero"`
 }
 
@@ -36,31 +36,33 @@ type Member struct {
 	Name     statement.BrokerName `json:"name"`
 	Disk     statement.Disk       `json:"disk"`
 	Watching bool                 `json:"watching,omitzero"` // a non-voting broker
-	By       statement.Person     `json:"by"`                // the operator
+	By       statement.Person     `json:"by"`                // the operator who added the broker
 	At       statement.Time       `json:"at"`
 	Index    uint64               `json:"index"` // index of the BrokerAdded event
 }
 
 // RemovedDisk is a broker's disk that may never be a member again.
 type RemovedDisk struct {
-	Name  statement.BrokerName `json:"name"`
-	Disk  statement.Disk       `json:"disk,omitzero"` // zero means the disk that the broker was bootstrapped with
-	By    statement.Person     `json:"by,omitzero"`   // the operator; empty if a policy revision removed the broker
-	At    statement.Time       `json:"at"`
-	Index uint64               `json:"index"` // index of the event that removed the disk
+	Name statement.BrokerName `json:"name"`
+	Disk statement.Disk       `json:"disk,omitzero"` // zero means the disk that the broker was bootstrapped with
+	// By is the operator who removed the disk. It is empty if a policy revision removed the broker.
+	By    statement.Person `json:"by,omitzero"`
+	At    statement.Time   `json:"at"`
+	Index uint64           `json:"index"` // index of the event that removed the disk
 }
 
 // Membership is the status of a broker and its disk in the cluster.
 type Membership int
 
-// The memberships. The zero value gives no rights.
+// The possible values of Membership. The zero value gives no rights.
 const (
-	Unlisted  Membership = iota // the policy lists no such broker
-	Listed                      // listed; the disk founded the cluster, or waits for an operator to add it
-	OtherDisk                   // an operator added the broker with another disk
-	Removed                     // this disk was removed, for ever
-	Watching                    // added without a vote
-	Voter                       // added with a vote
+	Unlisted Membership = iota // the policy lists no such broker
+	// The policy lists the broker. Its disk either founded the cluster or is waiting for an operator to add it.
+	Listed
+	OtherDisk // an operator added the broker with another disk
+	Removed   // this disk was removed, for ever
+	Watching  // an operator added the broker as a non-voter
+	Voter     // an operator added the broker as a voter
 )
 
 // String returns the membership in words.
@@ -90,9 +92,9 @@ func (s *State) Rules() int {
 	return s.cluster.Rules
 }
 
-// Membership returns the status of a broker with the given disk. The disk "" is the one that the broker was
-// bootstrapped with. Listed with that disk does not prove that the broker founded the cluster; only the founding policy
-// says so.
+// Membership returns the status of a broker with the given disk. An empty disk ID means the disk that the broker was
+// bootstrapped with. For that disk, the result Listed does not prove that the broker founded the cluster; only the
+// founding policy proves that.
 func (s *State) Membership(name statement.BrokerName, disk statement.Disk) Membership {
 	m, member := s.member(name)
 	_, listed := s.chain.Current().Brokers[name]
@@ -313,7 +315,7 @@ func (s *State) voters(c policy.Chain) []statement.BrokerName {
 	return names
 }
 
-// putMember makes a broker a member, or gives a member its vote.
+// putMember adds a broker to the cluster's members, or promotes a non-voting member to a voter.
 func (s *State) putMember(e *event.BrokerAdded) {
 	m := Member{Name: e.Broker, Disk: e.Disk, Watching: e.Watching, By: e.Person, At: e.At, Index: e.Index}
 	at, member := slices.BinarySearchFunc(s.cluster.Members, e.Broker, compareMember)
@@ -336,8 +338,8 @@ func (s *State) removeDisk(r RemovedDisk) {
 		func(m Member) bool { return m.Name == r.Name && m.Disk == r.Disk })
 }
 
-// removeUnlisted removes for ever the brokers that a policy just adopted no longer lists: a broker that is listed again
-// later is a new one. Revisions of the founding chain may list and drop brokers freely.
+// removeUnlisted permanently removes the brokers that the newly adopted policy no longer lists. A broker that is listed
+// again later counts as a new broker. The revisions that the cluster was founded with may add and drop brokers freely.
 func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e *event.PolicyAdopted) {
 	if e.Revision <= s.cluster.Founding {
 		return

@@ -55,7 +55,7 @@ type Command struct {
 	V        int                   `json:"v"`
 	At       statement.Time        `json:"at"` // the leader's clock
 	Kind     CommandKind           `json:"kind"`
-	Rules    int                   `json:"rules"`             // see WithRulesOf
+	Rules    int                   `json:"rules"`             // the rules version; see WithRulesOf
 	Founding uint64                `json:"founding,omitzero"` // first command only: the number of initial revisions
 	Proof    statement.Proof       `json:"proof,omitzero"`    // empty in commands that the leader creates
 	State    *StateAt              `json:"state,omitzero"`    // for Tick only, optional
@@ -76,9 +76,10 @@ type StateAt struct {
 	Digest statement.Hash `json:"digest"`
 }
 
-// CommandFor returns the command for a signed message. The caller sets its rules version with WithRulesOf. It refuses
-// as Invalid a malformed or badly signed message, and the kinds that are never submitted as commands (session, read,
-// host-token). It does not verify a policy; Decide does.
+// CommandFor returns the command for a signed message. The caller sets the command's rules version with WithRulesOf.
+//
+// A malformed or badly signed message is refused as Invalid, as are the kinds that are never submitted as commands
+// (session, read, host-token). Policies are not verified here, but in Decide.
 func CommandFor(p statement.Proof, at statement.Time) (Command, error) {
 	c := Command{V: CommandVersion, At: at, Proof: p}
 	o, err := statement.Open(p)
@@ -187,7 +188,8 @@ func EncodeCommand(c Command) ([]byte, error) {
 	return data, nil
 }
 
-// DecodeCommand reads a command strictly. Another version is ErrUnknownVersion, for which MustStop is true.
+// DecodeCommand decodes a command strictly. For an unknown encoding version it returns ErrUnknownVersion, which stops
+// the broker.
 func DecodeCommand(data []byte) (Command, error) {
 	var c Command
 	strictErr := statement.DecodeStrict(data, &c)

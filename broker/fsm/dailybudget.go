@@ -16,17 +16,17 @@ import (
 // not logged. Nothing else changes, so a user's valid messages are still accepted. A host also has a hard limit: see
 // ceiling.go.
 
-// enrolmentsBudget is for the refused enrolments of one host or pool, from rules 7: whoever has a used token can sign any
-// number of them.
+// enrolmentsBudget is how many bytes of refused enrolments one host or pool may add to the audit log in a day, from
+// rules version 7 on. The limit is needed because anyone with a used token can sign any number of enrolments.
 const enrolmentsBudget = 5_000_000
 
-// spending counts the bytes that one spender has added to the audit log on the day of State.now.
+// spending counts the bytes that one host or key has added to the audit log on the current day (by State.now).
 type spending struct {
 	Spender event.Spender `json:"spender"`
 	Bytes   int64         `json:"bytes"`
 	Told    bool          `json:"told,omitzero"`    // BudgetSpent was logged, and the budget was not raised since
-	Capped  bool          `json:"capped,omitzero"`  // like Told, but for the ceiling
-	Reserve int64         `json:"reserve,omitzero"` // bytes above the ceiling, which are not in Bytes
+	Capped  bool          `json:"capped,omitzero"`  // BudgetSpent was logged for the host's hard limit
+	Reserve int64         `json:"reserve,omitzero"` // bytes added above the hard limit; not counted in Bytes
 }
 
 func (u spending) isOver(budget int64) bool { return u.Told && budget > 0 && u.Bytes >= budget }
@@ -93,7 +93,7 @@ func (s *State) chargeOfEnrolment(e *event.StatementRefused) (who event.Spender,
 
 func (s *State) signedWith(p statement.Proof) string {
 	if signer, _ := SignerOf(s.chain.Current(), p); !signer.Listed() {
-		return string(signer.Holder()) // not the key, because an SSO user can change keys at will
+		return string(signer.Holder()) // Identify the signer by Holder instead of by key, because an SSO user can change keys at will.
 	}
 	o, err := statement.Open(p)
 	if err != nil {
@@ -102,7 +102,7 @@ func (s *State) signedWith(p statement.Proof) string {
 	return o.Signers[0].Key.Fingerprint()
 }
 
-// spentToday returns what a spender has added on the day of this command.
+// spentToday returns how much a host or key has added to the audit log on the day of this command.
 func (t *transition) spentToday(who event.Spender) spending {
 	if dayOf(t.now) != dayOf(t.state.now) {
 		return spending{}
@@ -110,9 +110,9 @@ func (t *transition) spentToday(who event.Spender) spending {
 	return t.state.spendings.at(spenderKey(who))
 }
 
-// checkDailyBudget refuses a host's messages above its ceiling. Between the budget and the ceiling, it refuses the
-// reports that the host should summarise instead. Neither refusal is logged. Hosts recognise the second because no
-// other report is refused as Expired, and then reuse the report's sequence number.
+// checkDailyBudget enforces a host's two daily limits, without logging the refusals. Above the hard limit, checkCeiling
+// applies. Above the lower budget, reports that the host could summarise are refused as Expired. No other report gets
+// that error, so the host recognises the case and reuses the report's sequence number.
 func (t *transition) checkDailyBudget(b statement.Body) error {
 	if err := t.checkCeiling(b); err != nil {
 		return err
@@ -125,8 +125,8 @@ func (t *transition) checkDailyBudget(b statement.Body) error {
 	return nil
 }
 
-// Unrecorded wraps a refusal that was not logged because the signer is over the daily budget. The leader logs a count
-// of these instead.
+// Unrecorded wraps a refusal that was not logged because the signer is over the daily budget. The leader logs only a
+// count of such refusals.
 type Unrecorded struct {
 	error
 	Spender event.Spender
@@ -214,7 +214,9 @@ func (s *State) noteSpent(e *event.BudgetSpent) {
 	switch {
 	case e.Ceiling:
 		u.Capped = true
-	case s.ceilingOf(e.Spender) > 0: // if stewards have just lowered the budget, there must still be room for summaries
+	// Reset the byte count to the budget. If stewards have just lowered the budget, this leaves room for the host's
+	// summaries below its hard limit.
+	case s.ceilingOf(e.Spender) > 0:
 		u.Told = true
 		u.Bytes = e.Bytes
 	default:
@@ -228,7 +230,8 @@ func (s *State) putSpending(u spending) {
 	s.spendings.set(spenderKey(u.Spender), u)
 }
 
-// spenderKey is unique, because the names of hosts and users contain no line breaks.
+// spenderKey returns a spender's key in State.spendings. Keys are unique because host and user names contain no line
+// breaks.
 func spenderKey(who event.Spender) string {
 	return string(who.Host) + "\n" + string(who.Person) + "\n" + who.With + "\n" + strconv.FormatBool(who.Blocked)
 }

@@ -16,7 +16,7 @@ import (
 
 // Decided is the result of deciding a command.
 type Decided struct {
-	Events  []event.Event // apply these in order with Evolve, even if Decide returns an error
+	Events  []event.Event // apply the events in order with Evolve, even if Decide returns an error
 	Outcome Outcome
 }
 
@@ -28,7 +28,7 @@ type Outcome struct {
 	Grant   broker.GrantID   `json:"grant,omitzero"`
 }
 
-// MaxAge is how many seconds old a statement may be when it is filed. Reports may be older.
+// MaxAge is the maximum age in seconds of a signed message when it is submitted. Host reports may be older.
 const MaxAge statement.Seconds = 60
 
 // Decide returns the events that a command causes. It does not modify the state. Every event gets the later of the
@@ -91,7 +91,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 // transition decides one command: it reads the state and collects events.
 type transition struct {
 	state  *State
-	chain  policy.Chain // the state's chain, plus any revision just adopted; see State.ChainFor
+	chain  policy.Chain // the policy history, including any revision just adopted; see State.ChainFor
 	signer Signer       // the user who signed the message; set once it is authenticated
 	now    statement.Time
 	rules  int // the command's rules version: the current one, or the next if the command raises it
@@ -100,12 +100,12 @@ type transition struct {
 	events []event.Event
 
 	isEnded    map[*Request]bool     // requests ended by this command, which the state does not show yet
-	extensions map[string][]*Request // see extensionsOf
+	extensions map[string][]*Request // open requests, by the grant that they extend; see extensionsOf
 
 	recheck func(t *transition, by statement.Hash) // decides requests and grants again under a new policy
 }
 
-// addEvent stamps the next event and adds it.
+// addEvent gives an event its index and time, and appends it to the command's events.
 func (t *transition) addEvent(e event.Event) {
 	event.Stamp(e, t.state.index+uint64(len(t.events)), t.now)
 	t.events = append(t.events, e)
@@ -209,7 +209,8 @@ func (t *transition) checkFresh(b statement.Body) error {
 	return nil
 }
 
-// decideByKind decides an authentic, fresh statement.
+// decideByKind passes a signed message to the handler for its kind. The message's signature and age have already been
+// checked.
 func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	if err := broker.CheckHead(t.chain, o.Body.Header()); err != nil {
 		return err
@@ -382,7 +383,7 @@ func (t *transition) startGrant(r *Request) {
 		return
 	}
 	if t.chain.Current().Roles[r.Body.Role].Hours != nil {
-		return // startWithinHours starts it, once the proposer has checked the hours
+		return // startWithinHours starts the grant, once the leader has checked the role's hours
 	}
 	t.addEvent(&event.GrantStarted{Grant: r.Grant.ID})
 }
@@ -407,9 +408,9 @@ func (t *transition) checkStart(r *Request) error {
 	return t.checkAskedWithCode(checked)
 }
 
-// startWithinHours starts or revokes a scheduled grant whose role has hours, according to the leader's check. It skips
-// a grant that is not yet due, has ended or has already started. It also skips an empty check, because the audit log
-// could not explain the result.
+// startWithinHours starts or revokes a scheduled grant whose role is limited to certain hours, according to the
+// leader's check. It skips a grant that is not yet due, has ended or has already started. It also skips a grant if the
+// leader's check is empty, because the audit log could not explain the result.
 func (t *transition) startWithinHours(judged event.StartCheck) {
 	r := t.state.requests[judged.Grant.Stem()]
 	if r == nil || r.Grant == nil || !r.Waiting || r.ClosedAt != 0 || t.now < r.Grant.From || t.now >= r.Grant.Until ||

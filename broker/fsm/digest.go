@@ -14,12 +14,12 @@ import (
 // The hashes in this file give equal states equal digests, in whatever order they were built. Digests are in the audit
 // log, so the algorithm must never change.
 
-// Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
-// stands for the whole chain.
+// Digest returns a hash of the whole state. Equal states have equal digests on every broker. The newest policy
+// revision's hash covers all earlier revisions.
 func (s *State) Digest() statement.Hash { return s.DigestLater()() }
 
-// DigestLater returns a function that computes the digest of the state as it is now. Call it after the state's lock is
-// released, so that decisions do not wait for the hashing.
+// DigestLater returns a function that computes the digest of the state as it is now. Call that function after releasing
+// the state's lock, so that decisions do not wait for the hashing.
 func (s *State) DigestLater() func() statement.Hash {
 	parts := []any{StateVersion, s.index, s.now, s.chain.Ref(), s.adopted, s.forked, s.requestSums.Later(),
 		s.hostSums.Later(), s.outcomeSums.Later(), s.cluster,
@@ -50,7 +50,7 @@ func (s *State) DigestLater() func() statement.Hash {
 
 	return func() statement.Hash {
 		for _, hash := range []laterHash{removed, breakglass, dropped, subjects, spendings} {
-			hash() // run it even for an empty map, to release the map's queued changes
+			hash() // hash even an empty map, to release the map's queued changes
 		}
 		return digestOf(parts)
 	}
@@ -59,7 +59,7 @@ func (s *State) DigestLater() func() statement.Hash {
 // laterHash is a hash that is computed when it is encoded.
 type laterHash func() statement.Hash
 
-// MarshalText encodes it as a statement.Hash.
+// MarshalText computes the hash and encodes it like a statement.Hash.
 func (h laterHash) MarshalText() ([]byte, error) { return h().MarshalText() }
 
 // digestOf returns the hash of a value's only valid encoding.

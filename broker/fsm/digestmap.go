@@ -10,7 +10,8 @@ import (
 // digestMap maintains the digest of a large map: the hash of the sorted hashes of its values. Values are hashed when a
 // digest is computed, not at each change.
 type digestMap[K comparable] struct {
-	mu      sync.Mutex      // several readers of a state may call Later; it is not held while hashing
+	// Mu is needed because several readers of a state may call Later at once. The lock is not held while hashing.
+	mu      sync.Mutex
 	changed map[K]any       // changes since the last call of Later; a nil value is a deletion
 	newest  laterHash       // the last result of Later
 	hashes  *valueHashes[K] // used only by the functions that Later returns, which run in order

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// WarnOf returns the command that logs that a broker's disk is filling up. It has no effect before rules 6, or within a
+// WarnOf returns the command that logs that a broker's disk is filling up. It has no effect before rules version 6, or within a
 // day of the last warning for that broker.
 func WarnOf(room event.Room, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: WarnOfDisk, Room: room}

@@ -18,8 +18,8 @@ type droppedHost struct {
 	At       statement.Time `json:"at"`
 }
 
-// A dropped host is kept for longer than its token can be valid, unless too many were dropped after it. Then it needs a
-// new token.
+// These constants limit how long dropped hosts are remembered, and how many. A host is remembered for longer than its
+// token can be valid. If it is forgotten early because too many others were dropped, it needs a new token.
 const (
 	droppedHostKept = statement.MaxPoolToken + broker.MaxAhead
 	maxDroppedHosts = 10_000
@@ -28,7 +28,7 @@ const (
 // MaxDropsAtOnce is how many hosts one command of DropSilent may name.
 const MaxDropsAtOnce = 1000
 
-// DropSilent returns the command that drops hosts of pools from which no broker has heard.
+// DropSilent returns the command that drops pool hosts that are out of contact with all brokers.
 func DropSilent(hosts []event.PoolHost, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: DropHosts, Silent: hosts}
 }

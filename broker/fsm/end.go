@@ -16,8 +16,8 @@ func MaySee(doc *policy.Document, r *Request, who Signer) bool {
 	return MaySeeActivity(doc, r.Asker(), r.Body.Role, who) || broker.MayRevoke(doc.As(who.SignIn), who.Person, r.Body.Role)
 }
 
-// MaySeeActivity reports whether a user may see what was done under a grant. Its holder, the role's current approvers,
-// operators, auditors and stewards may.
+// MaySeeActivity reports whether a user may see what was done under a grant. This is allowed for the grant's holder,
+// the role's current approvers, operators, auditors and stewards.
 func MaySeeActivity(doc *policy.Document, holder Signer, role statement.RoleName, who Signer) bool {
 	doc = doc.As(who.SignIn)
 	person := who.Person
@@ -97,7 +97,7 @@ func (t *transition) endRequest(r *Request, by statement.Person, why broker.Reas
 	case r.StateAt(t.now) == broker.StatePending:
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 	default:
-		return // already expired; a Tick must still log that
+		return // the request or grant has already expired, which a Tick must still log
 	}
 	t.isEnded[r] = true
 }
@@ -117,7 +117,7 @@ func (t *transition) withdraw(e statement.End, p statement.Proof) error {
 	return nil
 }
 
-// issueCertificate decides whether one more key of the holder may be certified.
+// issueCertificate handles a grant holder's request for a certificate for an additional key.
 func (t *transition) issueCertificate(c statement.Certificate, p statement.Proof) error {
 	r, err := t.grantFor(broker.GrantID(c.Grant))
 	if err != nil {
@@ -139,7 +139,7 @@ func (t *transition) issueCertificate(c statement.Certificate, p statement.Proof
 	return nil
 }
 
-// grantFor finds a grant that the signer may see. Any other is refused as if it did not exist.
+// grantFor looks up a grant. If the signer may not see the grant, it returns the same error as for a missing grant.
 func (t *transition) grantFor(id broker.GrantID) (*Request, error) {
 	r, filed := t.state.requests[id.Stem()]
 	if !filed || r.Grant == nil || !MaySee(t.chain.Current(), r, t.signer) {

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Evolve applies one event. It cannot fail, and nothing else changes a state: apply what Decide returns in order. The
-// same events give the same state everywhere.
+// Evolve applies one event to the state. It cannot fail, and it is the only function that changes a state. Apply the
+// events from Decide in order; the same events give the same state everywhere.
 func Evolve(s *State, e event.Event) {
 	head := e.Head()
 	before := s.now
@@ -171,7 +171,7 @@ func (s *State) putReview(g broker.Grant) {
 	}
 }
 
-// changeRequest replaces a request by a changed copy, so that copies that readers have stay as they were.
+// changeRequest replaces a request with a modified copy, so that readers who hold the old value are unaffected.
 func (s *State) changeRequest(stem broker.Stem, with func(*Request)) {
 	old, ok := s.requests[stem]
 	if !ok {
@@ -260,8 +260,8 @@ func (s *State) addCertificate(e *event.CertificateIssued) {
 	})
 }
 
-// recomputeGrant recomputes a live grant from its signed messages. The grant never gets longer. If it gets shorter,
-// rules 7 and later remember the former end, because a disconnected host still uses it.
+// recomputeGrant recomputes a live grant from its signed messages. The grant never gets longer. If it gets shorter, its
+// former end time is kept (from rules version 7 on), because a disconnected host still goes by that time.
 func (s *State) recomputeGrant(r *Request) {
 	g, err := broker.Prove(s.chain, r.Dossier)
 	if err != nil || r.Grant == nil {
@@ -321,7 +321,7 @@ func (s *State) loadRequest(r *Request) {
 func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	next, err := extendChain(s.chain, e.Proof)
 	if err != nil {
-		return // Decide never adopts such a policy: the old one stays in force
+		return // Decide never adopts an invalid revision; keep the current policy
 	}
 
 	before := s.chain.Current()
@@ -453,7 +453,7 @@ func (s *State) recordOutcome(hash statement.Hash, e event.Event) {
 	s.putOutcome(first)
 }
 
-// putOutcome stores first, which must not be modified afterwards.
+// putOutcome stores a message's outcome, which must not be modified afterwards.
 func (s *State) putOutcome(first *firstOutcome) {
 	s.outcomeSums.Set(first.Hash, first)
 	s.outcomes[first.Hash] = first

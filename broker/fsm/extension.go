@@ -35,8 +35,9 @@ func (s *State) baseOf(r *Request) *Request {
 	return s.requests[broker.GrantID(r.Body.Extends).Stem()]
 }
 
-// keptForExtensions returns the requests that are due to be dropped, but stay for an extension. Dropping the others
-// does not change the result, so it does not matter how often a broker sweeps.
+// keptForExtensions returns the requests that are past their retention time but must be kept because they have an
+// extension. Deleting the other old requests does not change the result, so it does not matter how often a broker
+// sweeps.
 func (s *State) keptForExtensions() map[*Request]bool {
 	if s.Rules() < feature.ExtensionTracking {
 		return nil
@@ -48,7 +49,8 @@ func (s *State) keptForExtensions() map[*Request]bool {
 			linked = append(linked, s.requests[extension], s.requests[base])
 		}
 	}
-	slices.SortFunc(linked, func(a, b *Request) int { return cmp.Compare(b.Index, a.Index) }) // extensions first
+	// Sort newest first, so that each extension comes before the request that it extends.
+	slices.SortFunc(linked, func(a, b *Request) int { return cmp.Compare(b.Index, a.Index) })
 
 	kept := map[*Request]bool{}
 	keptOf := map[Holder]int{}
@@ -69,7 +71,7 @@ func (s *State) keptForExtensions() map[*Request]bool {
 }
 
 // continuations returns r if its grant is live, and otherwise the first live grant in each chain of its extensions.
-// Before rules 8, it does not follow the extensions of a grant that has ended.
+// Before rules version 8, it does not follow the extensions of a grant that has ended.
 func (t *transition) continuations(r *Request) (found []*Request) {
 	if r.live(t.now) {
 		return []*Request{r}

@@ -11,8 +11,8 @@ import (
 
 var startOfStem = text.LazyRegexp(`^[a-z2-7]{1,26}$`)
 
-// FindRequest returns the one request whose id starts with what somebody typed: "r-7k2", "g-7k2" or "7k2". It refuses
-// with Missing when there is none, and with Conflict when there are several.
+// FindRequest returns the request whose ID starts with a prefix such as "r-7k2", "g-7k2" or "7k2". It returns a Missing
+// error if no request matches, and a Conflict error if several do.
 func (s *State) FindRequest(prefix string) (Request, error) {
 	return s.findPrefix("request", prefix, func(*Request) bool { return true })
 }

@@ -26,9 +26,11 @@ type EnrolledHost struct {
 	Last      statement.Hash     `json:"last"`     // payload hash of the last report
 	SeenAt    statement.Time     `json:"seen_at"`  // event time of the last report
 
-	// From rules 7: the policy revision that the host had when it signed its last report. Only digests need it.
+	// Revision is the policy revision that the host had when it signed its last report. It is set from rules version 7
+	// on, and is needed only for the state's digest.
 	Revision uint64 `json:"revision,omitzero"`
-	// From rules 7: see LastRekey.
+	// RekeyedIndex is the index of the event that last changed the host's SSH keys. It is set from rules version 7 on;
+	// see LastRekey.
 	RekeyedIndex uint64 `json:"rekeyed_index,omitzero"`
 
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // from the host's last readiness report
@@ -39,15 +41,15 @@ type EnrolledHost struct {
 	// it may still be readable in the instance's user data. The host creates later tokens itself.
 	FirstToken statement.Hash `json:"first_token,omitzero"`
 
-	Pool      statement.PoolName `json:"-"` // from the token
-	Labels    map[string]string  `json:"-"` // under the current policy
-	Addresses []string           `json:"-"` // from the token
+	Pool      statement.PoolName `json:"-"` // copied from the enrolment token
+	Labels    map[string]string  `json:"-"` // the host's labels under the current policy
+	Addresses []string           `json:"-"` // copied from the enrolment token
 	Token     statement.Hash     `json:"-"` // hash of the token's payload
-	Identity  statement.Key      `json:"-"` // from the enrolment
+	Identity  statement.Key      `json:"-"` // copied from the enrolment message
 	HostKeys  []statement.Key    `json:"-"` // from Rekeyed if set, otherwise from the enrolment
-	MachineID statement.Hash     `json:"-"` // from the enrolment
+	MachineID statement.Hash     `json:"-"` // copied from the enrolment message
 
-	TokenLabels map[string]string `json:"-"` // from the token
+	TokenLabels map[string]string `json:"-"` // copied from the enrolment token
 	TokenKey    statement.Key     `json:"-"` // the key that signed the token; pool hosts only
 }
 
@@ -56,7 +58,8 @@ func (h *EnrolledHost) labelsUnder(doc *policy.Document) map[string]string {
 }
 
 // LastRekey returns the index of the event in which the host last reported new SSH host keys, or 0 if it never did.
-// Rules before 7 did not store that index, so for older changes it returns the host's last report under those rules.
+// That index was not stored before rules version 7. For such an old key change, the result is the index of the host's
+// last report before version 7.
 func (h *EnrolledHost) LastRekey() uint64 {
 	if h.Rekeyed == nil {
 		return 0
@@ -102,8 +105,8 @@ func (s *State) relabelHosts(before *policy.Document) {
 
 func sameLabels(a, b map[string]string) bool { return (a == nil) == (b == nil) && maps.Equal(a, b) }
 
-// enrolHost decides whether a machine may join. Open has already checked that the token is for this host and
-// deployment, and the two signatures by the token's key and the identity.
+// enrolHost decides whether a machine may enrol. statement.Open has already checked that the token is for this host and
+// deployment, and that both the token's key and the host's identity key signed.
 func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	token := bodyOf[statement.HostToken](e.Token)
 	if token.Pool != "" {
@@ -145,7 +148,8 @@ func namesECDSAHost(b statement.Body) bool {
 	return enrolment.Identity.Type() == statement.ECDSA.Algorithm() || removal.Identity.Type() == statement.ECDSA.Algorithm()
 }
 
-// enrolledBefore finds a host that enrols again, with the same token and identity, because it never got the answer.
+// enrolledBefore detects a retried enrolment (same token and identity key) from a host that never got the reply, and
+// returns that host.
 func (t *transition) enrolledBefore(b statement.Body) (*EnrolledHost, bool) {
 	e, is := b.(statement.Enrolment)
 	h, enrolled := t.state.hosts.get(b.Header().Host)

@@ -32,7 +32,7 @@ func (l HostList) All() iter.Seq[*EnrolledHost] { return l.From("") }
 // From iterates over the hosts whose name is name or sorts after it.
 func (l HostList) From(name statement.HostName) iter.Seq[*EnrolledHost] { return l.table().from(name) }
 
-// Where iterates over the hosts that wanted accepts.
+// Where iterates over the hosts for which the given function returns true.
 func (l HostList) Where(wanted func(*EnrolledHost) bool) iter.Seq[*EnrolledHost] {
 	return func(yield func(*EnrolledHost) bool) {
 		for h := range l.All() {

@@ -20,8 +20,8 @@ type Ask struct {
 	Index   uint64             `json:"index"`   // index of the HostReported event
 }
 
-// These limit the number of stored Asks. Any further ones appear only in the audit log, and cannot be looked up by
-// code.
+// These constants limit how many pim-ssh sudo requests are stored, per host and in total. Further requests appear only
+// in the audit log, and cannot be looked up by code.
 const (
 	mostAsksOfHost = 32
 	mostAsks       = 10_000
@@ -35,13 +35,13 @@ func (s *State) Ask(code statement.AskCode, now statement.Time) (Ask, bool) {
 	return a, held && a.open(now)
 }
 
-// Asks returns every stored ask, sorted by code.
+// Asks returns all stored pim-ssh sudo requests, sorted by code.
 func (s *State) Asks() []Ask {
 	return slices.SortedFunc(maps.Values(s.asks), func(a, b Ask) int { return cmp.Compare(a.Code, b.Code) })
 }
 
-// putAsk stores an Ask, unless there are too many or its code is in use. One host therefore cannot replace another's
-// Ask.
+// putAsk stores a pim-ssh sudo request, unless there are too many or its code is in use. One host therefore cannot
+// replace another host's request.
 func (s *State) putAsk(e *event.HostReported, report statement.Report) {
 	ask := Ask{report.Asked.Code, e.Host, report.Account, min(report.At, e.At), e.Index}
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, old Ask) bool { return !old.open(s.now) })

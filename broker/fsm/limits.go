@@ -10,7 +10,7 @@ import (
 )
 
 // A request that was withdrawn, returned or revoked stays in the state until it would have expired, and is sent to its
-// hosts again whenever they connect. From rules 6, these constants limit how many such requests one user can have.
+// hosts again whenever they connect. From rules version 6, these constants limit how many such requests one user can have.
 // Requests scheduled more than a week ahead can stay for up to a year, so they are counted separately and never block a
 // request for immediate access.
 const (
@@ -18,7 +18,7 @@ const (
 	MaxEndedAhead = 200
 )
 
-// endedKey names one count of ended requests.
+// endedKey identifies a counter of one user's ended requests. Requests scheduled far ahead have their own counter.
 type endedKey struct {
 	holder Holder
 	ahead  bool

@@ -9,11 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A revision that retires an operator's key lists ("pins") the enrolments and removals that the key has signed, and
-// clients trust no others. The key must therefore sign no more of them once that list is drawn up.
+// A revision that retires an operator's key lists ("pins") the enrolments and removals that the key has signed. Clients
+// trust only the pinned messages, so the key must sign no further enrolments or removals once the list is drawn up.
 
-// isAboutToPin reports whether the announced revision retires the key that signed a message. Its pins would not include
-// the message, so nobody would trust the message afterwards.
+// isAboutToPin reports whether the delayed revision retires the key that signed a message. That revision's pins would
+// not include the message, so nobody would trust the message afterwards.
 func (s *State) isAboutToPin(signed statement.Proof) bool {
 	if s.announced == nil {
 		return false
@@ -26,7 +26,8 @@ func (s *State) isAboutToPin(signed statement.Proof) bool {
 	return isRetired
 }
 
-// pinsOfSigner returns the pins that a revision has for the signer of a message, if it retires that key.
+// pinsOfSigner reports whether a revision retires the key that signed a message, and returns the revision's pins for
+// that key.
 func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.Pin, isRetired bool) {
 	opened, err := statement.Open(signed)
 	if err != nil {
@@ -36,9 +37,9 @@ func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.
 	return pins, hasPins && !next.AcceptsOperator(opened.Signers[0])
 }
 
-// checkPins refuses a new revision whose pins omit an enrolment or removal from the last minute. The steward's client
-// has just checked the older ones. Brokers must not check those, because after a restore they have to accept revisions
-// that are newer than their list of hosts.
+// checkPins refuses a new revision whose pins omit a host enrolment or removal from the last minute. The steward's
+// client has just checked older enrolments and removals. Brokers must not repeat that check, because after a restore
+// they have to accept revisions that are newer than their list of hosts.
 func (t *transition) checkPins(next *policy.Document, hash statement.Hash) error {
 	isWaiting := t.state.announced != nil && t.state.announced.Proof.Hash() == hash
 	if t.rules < feature.OutdatedPinCheck || len(next.Pins) == 0 || isWaiting {

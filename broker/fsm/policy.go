@@ -16,7 +16,7 @@ import (
 func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	p := c.Proof
 	hash := p.Hash()
-	// Brokers of an older release in the same cluster cannot read a newer version.
+	// The cluster may include brokers of an older release, which cannot read a newer policy format.
 	if v := policy.VersionOf(p.Payload); v >= 5 && v <= policy.Version && t.rules < policy.RulesFor(v) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
@@ -45,7 +45,8 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, policyRefusal(err)
 	}
-	if t.rules < feature.PolicyVersion4 && next.Current().V > 3 { // brokers of release 0.1.0 in the same cluster cannot read it
+	// The cluster may include brokers of release 0.1.0, which cannot read this policy format.
+	if t.rules < feature.PolicyVersion4 && next.Current().V > 3 {
 		return Outcome{}, policyRefusal(
 			errors.New("a policy with on_finding, console, breakglass, permit, alerts, on_alert, review or a " +
 				"directory account requires rules version 5: pim-ssh cluster rules 5"))
@@ -106,11 +107,11 @@ func policyRefusal(err error) error {
 // ErrLostRace means that a revision was refused because another one with the same number was adopted first.
 var ErrLostRace = errors.New("someone else changed the policy first")
 
-// refuseSecondRevision refuses a revision whose number is taken, usually because another steward was faster. It stays
-// out of the audit log, because a host that is shown both revisions stops granting.
+// refuseSecondRevision refuses a revision whose number is taken, usually because another steward was faster. The
+// refused revision stays out of the audit log, because a host that sees both revisions stops granting access.
 //
-// Before rules 9, a rival of the newest revision is logged as a fork, and brokers grant nothing until the next
-// revision.
+// Before rules version 9, a conflict with the newest revision is logged as a fork, and brokers grant nothing until the
+// next revision.
 func (t *transition) refuseSecondRevision(fork *policy.Fork, p statement.Proof) (Outcome, error) {
 	refusal := broker.Refuse(broker.Conflict, "policy-forked", ErrLostRace)
 	if t.rules >= feature.RefusingPolicyRaces {
@@ -126,10 +127,12 @@ func (t *transition) refuseSecondRevision(fork *policy.Fork, p statement.Proof) 
 	return outcomeOf(p.Hash(), t.events), refusal
 }
 
-// Forked returns the revision whose fork keeps the brokers from granting, or 0. See refuseSecondRevision.
+// Forked returns the revision number for which two different policies were signed, or 0. While it is not 0, brokers
+// grant nothing. See refuseSecondRevision.
 func (s *State) Forked() uint64 { return s.forked }
 
-// checkVoterListed refuses a policy that lists none of the brokers that vote: no decision would be possible after it.
+// checkVoterListed refuses a policy that lists no voting broker, because the cluster could then make no further
+// decisions.
 func (s *State) checkVoterListed(next policy.Chain) error {
 	now := s.voters(s.chain)
 	if next.Ref().Revision <= s.cluster.Founding || len(now) == 0 || len(s.voters(next)) > 0 {

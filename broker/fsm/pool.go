@@ -73,13 +73,15 @@ func (s *State) renewHost(e *event.HostRenewed) {
 	s.putHost(&h)
 }
 
-// useTokens notes that a host has used its token, and its first one if it has renewed.
+// useTokens marks a host's enrolment token as used. If the host has renewed its enrolment, its original token is marked
+// too.
 func (s *State) useTokens(name statement.HostName, token, first statement.Hash) {
 	s.tokens[token] = name
 	s.tokens[cmp.Or(first, token)] = name
 }
 
-// putInPool sets the pool of a host that is about to be stored, counts it there, and forgets that it was dropped.
+// putInPool adds a host to a pool before the host is stored. It updates the pool's size, and removes the host from the
+// dropped hosts.
 func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
 	if d, dropped := s.droppedHosts[h.Identity]; dropped {
 		s.forgetDropped(d)
@@ -90,7 +92,7 @@ func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
 	}
 }
 
-// deleteHost takes a host out of the list. Its token stays used.
+// deleteHost removes a host from the enrolled hosts. The host's token remains marked as used.
 func (s *State) deleteHost(h *EnrolledHost) {
 	s.hosts.delete(h.Name)
 	s.hostSums.Set(h.Name, nil)

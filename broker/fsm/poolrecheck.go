@@ -43,8 +43,9 @@ func poolRulesOf(doc *policy.Document) statement.Hash {
 	return digestOf([]any{doc.Pools, doc.Machines, doc.Issuers})
 }
 
-// unaffectedHosts returns a test for the enrolled hosts of a pool. It is true only if poolenrol.CheckMember is certain
-// to admit the host under the next revision, so it must cover everything that CheckMember reads from a policy.
+// unaffectedHosts returns a predicate that reports whether a pool host can skip being checked again. The predicate is
+// true only if poolenrol.CheckMember is certain to admit the host under the next revision, so it must cover everything
+// that CheckMember reads from a policy.
 func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.PoolName) func(*EnrolledHost) bool {
 	old := chain.Current().Pools[name]
 	pool, listed := next.Pools[name]
@@ -79,7 +80,8 @@ func admitsSameInstances(chain policy.Chain, next *policy.Document, name stateme
 		maps.Equal(machine.Claims, was.Claims) && next.Issuers[machine.Issuer].URL == before.Issuers[was.Issuer].URL
 }
 
-// signingKeyOf returns the key of a proof whose one signature Decide has verified, or "" if it is no SSH key.
+// signingKeyOf returns the SSH key that signed a proof, or "" for another kind of key. Decide must already have
+// verified the proof's single signature.
 func signingKeyOf(p statement.Proof) statement.Key {
 	if len(p.Signatures) != 1 {
 		return ""

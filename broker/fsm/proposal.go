@@ -13,7 +13,7 @@ import (
 const (
 	// proposalLife is how long a revision waits for signatures.
 	proposalLife = 7 * statement.Day
-	// maxProposals is how many revisions of one number a steward can propose.
+	// maxProposals limits how many proposals a steward can make for the same revision number.
 	maxProposals = 16
 )
 
@@ -26,10 +26,10 @@ type Proposal struct {
 	Index uint64           `json:"index"` // index of the RevisionProposed event
 	At    statement.Time   `json:"at"`
 	Until statement.Time   `json:"until"`
-	Proof *statement.Proof `json:"proof,omitzero"` // with all signatures so far; nil once it has ended
+	Proof *statement.Proof `json:"proof,omitzero"` // the revision with its signatures so far; nil once the proposal is closed
 }
 
-// Proposal returns the revision that waits for signatures at now, if there is one.
+// Proposal returns the revision that is waiting for signatures at the given time, if any.
 func (s *State) Proposal(now statement.Time) (Proposal, bool) {
 	if len(s.proposals) == 0 {
 		return Proposal{}, false
@@ -41,8 +41,9 @@ func (s *State) Proposal(now statement.Time) (Proposal, bool) {
 	return last, true
 }
 
-// propose handles a revision with too few signatures; unsigned is the chain's ErrUnsigned for it. It opens a proposal,
-// or adds the signatures to the open proposal for the same revision. Once there are enough, it calls adoptPolicy.
+// propose handles a revision with too few signatures. It opens a proposal, or adds the signatures to the open proposal
+// for the same revision. Once there are enough signatures, it calls adoptPolicy. The unsigned parameter is the
+// ErrUnsigned error from verifying the revision.
 func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error) {
 	next, err := policy.Parse(p.Payload)
 	if err != nil || next.Revision == 1 || next.Revision != t.chain.Ref().Revision+1 {
@@ -83,8 +84,8 @@ func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error)
 	return outcomeOf(p.Hash(), t.events), nil
 }
 
-// countingSignatures returns the proof with only the first signature of each steward and custodian, and those stewards
-// in signing order. This stops anyone with many keys from filling up the proof. It refuses blocked and unknown keys.
+// countingSignatures reduces a proof to the first signature of each steward and custodian, so that nobody with many
+// keys can fill it up. It also returns the stewards, in signing order. It refuses blocked and unknown keys.
 func (t *transition) countingSignatures(next *policy.Document, p statement.Proof) (statement.Proof, []statement.Person, error) {
 	counting := statement.Proof{Payload: p.Payload}
 	var stewards []statement.Person
@@ -123,7 +124,7 @@ func (s *State) proposalsBy(steward statement.Person) (n int) {
 	return n
 }
 
-// declineProposal decides a steward's denial that names the waiting revision. It reports false for any other decision.
+// declineProposal handles a steward's denial of the proposed revision. It returns false for any other decision.
 func (t *transition) declineProposal(d statement.Decision, p statement.Proof) bool {
 	waiting, waits := t.state.Proposal(t.now)
 	if !waits || waiting.Hash != d.Request || d.Verdict != statement.Deny || !t.chain.Current().Steward(d.Person) {
@@ -140,7 +141,7 @@ func (s *State) addProposal(e *event.RevisionProposed) {
 		Proposal{Hash: e.Proof.Hash(), By: e.Person, Index: e.Index, At: e.At, Until: e.Until, Proof: &e.Proof})
 }
 
-// setProposalProof replaces the signatures of the newest proposal. nil ends it.
+// setProposalProof replaces the signatures of the newest proposal. Passing nil closes the proposal.
 func (s *State) setProposalProof(p *statement.Proof) {
 	if len(s.proposals) > 0 {
 		s.proposals[len(s.proposals)-1].Proof = p

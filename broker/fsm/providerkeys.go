@@ -38,7 +38,8 @@ func KeySources(doc *policy.Document) map[policy.KeySource]bool {
 	return sources
 }
 
-// ChainForNewStatements is Chain without the keys that providers have withdrawn.
+// ChainForNewStatements returns the policy chain for verifying new messages. Unlike Chain, it omits the keys that
+// identity providers have withdrawn.
 func (s *State) ChainForNewStatements() policy.Chain {
 	var sets []policy.KeySet
 	for _, keys := range s.providers {
@@ -47,8 +48,8 @@ func (s *State) ChainForNewStatements() policy.Chain {
 	return s.chain.WithKeys(sets)
 }
 
-// LastChangeOfTrust returns the index of the last event that changed the policy or an identity provider's keys. Until
-// it changes, Identify gives the same result for a message, apart from its checks of the time.
+// LastChangeOfTrust returns the index of the last event that changed the policy or an identity provider's keys. While
+// that index stays the same, Identify gives the same result for a message, apart from its time checks.
 func (s *State) LastChangeOfTrust() (index uint64) {
 	if len(s.adopted) > 0 {
 		index = s.adopted[len(s.adopted)-1]
@@ -90,8 +91,8 @@ func (t *transition) setProviderKeys(set *policy.KeySet) error {
 	return nil
 }
 
-// checkStillListed refuses an ID token from the set's provider that none of the set's keys signed. It accepts tokens
-// from other providers.
+// checkStillListed refuses an ID token whose signing key is missing from its provider's key set. Tokens from other
+// providers pass.
 func (s *State) checkStillListed(set policy.KeySet, signIn statement.SignIn) error {
 	if s.chain.Current().Issuers[signIn.Issuer].KeySource() != set.From {
 		return nil
@@ -112,8 +113,8 @@ func areSound(keys []idtoken.Key) bool {
 	return true
 }
 
-// changeProviderKeys stores a new set. Pending requests lose the approvals whose key is withdrawn, so that their
-// approvers are asked again.
+// changeProviderKeys stores an identity provider's new keys. Pending requests lose any approval whose ID token was
+// signed by a withdrawn key, so that the approver is asked again.
 func (s *State) changeProviderKeys(e *event.ProviderKeysChanged) {
 	s.dropApprovals(func(_ broker.Approval, decision statement.Proof) bool {
 		return s.checkStillListed(e.Set, bodyOf[statement.Decision](decision).SignIn) != nil

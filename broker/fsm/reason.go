@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/feature"
 )
 
-// reasonFor returns an error's reason as the audit log stores it: as text under rules 4, and as codes under later
+// reasonFor returns an error's reason as the audit log stores it: as text under rules version 4, and as codes under later
 // rules.
 func (t *transition) reasonFor(err error) broker.Reason {
 	why := broker.ReasonOf(err)
@@ -15,10 +15,10 @@ func (t *transition) reasonFor(err error) broker.Reason {
 	return broker.Reason{Text: Rules4Text(why)}
 }
 
-// Rules4Text returns a reason in the frozen words of rules 4.
+// Rules4Text returns a reason's text exactly as rules version 4 logs it.
 func Rules4Text(why broker.Reason) string { return why.WordedBy(4, rules4Wordings).Text }
 
-// hintFor returns the hint that is logged with an error's reason. Only rules 4 log one.
+// hintFor returns the hint to log with an error's reason. Hints are logged only under rules version 4.
 func (t *transition) hintFor(err error) *string {
 	if t.rules >= feature.ReasonCodes {
 		return nil

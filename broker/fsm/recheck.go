@@ -11,11 +11,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// recheckRequests proves every live grant and every pending request again, under the policy just adopted. It checks the
-// hosts of pools again too.
+// recheckRequests checks all live grants, pending requests and pool hosts against the newly adopted policy.
 func (t *transition) recheckRequests(by statement.Hash) {
 	stems := slices.Sorted(maps.Keys(t.state.requests))
-	if t.rules >= feature.EndingExtensions { // a grant must end before the same revision can open its extension
+	// Go in order of submission, because a grant must be ended before the same revision can approve the grant's
+	// extension.
+	if t.rules >= feature.EndingExtensions {
 		slices.SortFunc(stems, func(a, b broker.Stem) int { return compareFiled(*t.state.requests[a], *t.state.requests[b]) })
 	}
 
@@ -32,8 +33,8 @@ func (t *transition) recheckRequests(by statement.Hash) {
 	t.recheckPools()
 }
 
-// recheckGrant revokes a live grant that the policy no longer allows. A grant whose window the policy shortens expires
-// earlier, and a pending extension ends if it would no longer follow without a gap.
+// recheckGrant revokes a live grant that the policy no longer allows. If the policy only shortens the window, the grant
+// expires earlier. A pending extension is then ended if there would be a gap between the grant and the extension.
 func (t *transition) recheckGrant(r *Request) {
 	g, err := broker.Prove(t.chain, r.Dossier)
 	if err != nil {
@@ -47,7 +48,7 @@ func (t *transition) recheckGrant(r *Request) {
 	}
 }
 
-// revokeByPolicy revokes a grant that a revision, or the check at its start, does not allow.
+// revokeByPolicy revokes a grant that a new revision disallows, or that fails the check at its scheduled start.
 func (t *transition) revokeByPolicy(r *Request, cause error, checks broker.ProposerChecks) {
 	t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(cause), Checks: checks})
 	if t.rules < feature.EndingExtensions {
@@ -70,7 +71,8 @@ func needsProposerChecks(role policy.Role) bool {
 // them under this policy. Such a request needs another decision, or must be made again.
 func (t *transition) recheckPending(r *Request, by statement.Hash) {
 	checked, err := broker.CheckDossier(t.chain, r.Dossier)
-	if err != nil && t.rules >= feature.ExpiringDisallowed { // end it for good, so that undoing the revision does not bring it back
+	// End the request for good, so that undoing the revision does not bring the request back.
+	if err != nil && t.rules >= feature.ExpiringDisallowed {
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
 	}
 	if err != nil || needsProposerChecks(checked.Role) || checked.Missing() > 0 ||

@@ -19,21 +19,22 @@ type RemovedHost struct {
 	Name    statement.HostName `json:"name"`  // another machine may have this name by now
 	Index   uint64             `json:"index"` // index of the HostRemoved event
 	At      statement.Time     `json:"at"`
-	Until   statement.Time     `json:"until"` // kept at least until then
+	Until   statement.Time     `json:"until"` // this entry is kept at least until this time
 	Token   statement.Hash     `json:"token"` // the token with which the host enrolled
 	Removal statement.Proof    `json:"removal"`
 
-	FirstToken statement.Hash `json:"first_token,omitzero"` // as in EnrolledHost
+	FirstToken statement.Hash `json:"first_token,omitzero"` // a renewed pool host's original token; see EnrolledHost
 
-	// EnrolledAt is set from rules 8. Operators' tokens for this name that were created earlier are refused. A later
-	// token is meant for a replacement host.
+	// EnrolledAt is when the host enrolled (set from rules version 8 on). An operator's token for this host name is
+	// refused if it was created before that time. A later token is meant for a replacement host.
 	EnrolledAt statement.Time `json:"enrolled_at,omitzero"`
 
-	Identity statement.Key `json:"-"` // from Removal
+	Identity statement.Key `json:"-"` // decoded from the Removal field
 
 }
 
-// removedHostKept is the minimum time for which a removed host and users can still fetch the signed removal.
+// removedHostKept is the minimum time for which a signed removal is kept, so that users and the removed host can fetch
+// it.
 const removedHostKept = 30 * statement.Day
 
 // removeHost decides whether an operator may remove a host.
@@ -42,7 +43,8 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 		return err
 	}
 	switch h, enrolled := t.state.hosts.get(r.Name); {
-	case !enrolled && t.state.wasDropped(r.Name, r.Identity): // allowed, or the host could rejoin its pool
+	// A dropped host can be removed too, because it could otherwise rejoin its pool.
+	case !enrolled && t.state.wasDropped(r.Name, r.Identity):
 	case !enrolled:
 		return broker.Refuse(broker.Missing, "removal-host-missing", r.Name)
 	case h.Identity != r.Identity:
@@ -70,7 +72,7 @@ func (s *State) CheckNotRemoved(identity statement.Key) error {
 	return broker.Refuse(broker.Denied, "host-removed", f.Name, bodyOf[statement.Removal](f.Removal).Person, f.At)
 }
 
-// RemovedHost returns the removed machine with this identity key, while it is kept.
+// RemovedHost returns the removed host with this identity key, if the state still holds it.
 func (s *State) RemovedHost(identity statement.Key) (RemovedHost, bool) {
 	f, was := s.removedHosts[identity]
 	if !was {
@@ -79,8 +81,8 @@ func (s *State) RemovedHost(identity statement.Key) (RemovedHost, bool) {
 	return *f, true
 }
 
-// RemovedHosts returns every removed machine that is kept, in the order removed. The result stays valid after the state's
-// lock is released, and is sorted when it is read.
+// RemovedHosts iterates over the removed hosts that the state still holds, in order of removal. The iterator does the
+// sorting, and stays valid after the state's lock is released.
 func (s *State) RemovedHosts() iter.Seq[RemovedHost] {
 	all := valuesOf(s.removedHosts)
 	return func(yield func(RemovedHost) bool) {
@@ -104,7 +106,8 @@ func (s *State) removeHost(e *event.HostRemoved) {
 
 	token := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](h.Enrolment).Token)
 	until := max(e.At.Add(removedHostKept), min(token.Expires, token.NotAfter))
-	// RequestsAt would select different requests, and the behaviour of released rules must not change.
+	// Do not use RequestsAt here. It selects different requests, and a released rules version must not change its
+	// behaviour.
 	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) {
 		r := s.requests[stem]
 		widest := r.widestGrant(s.chain.Current())
@@ -117,7 +120,7 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	}
 
 	s.deleteHost(h)
-	// Drop the host's Asks, because another machine may reuse its name.
+	// Drop the host's pim-ssh sudo requests, because another machine may reuse its name.
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
 
 	removed := &RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,

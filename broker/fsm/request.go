@@ -14,27 +14,30 @@ import (
 
 // Request is a submitted request, together with its grant once it is approved. It is read-only.
 type Request struct {
-	ID               broker.RequestID    `json:"id"`
-	Index            uint64              `json:"index"` // index of the RequestFiled event
-	FiledAt          statement.Time      `json:"filed_at"`
-	State            broker.RequestState `json:"state"`
-	ClosedAt         statement.Time      `json:"closed_at,omitzero"` // when the request or its grant ended
-	EndedBy          statement.Person    `json:"ended_by,omitzero"`  // empty if a policy revision ended it
-	Dossier          broker.Dossier      `json:"dossier"`
-	Grant            *broker.Grant       `json:"grant"` // null until approved
-	Issued           []Issued            `json:"issued"`
-	Waiting          bool                `json:"waiting,omitzero"`      // the grant is scheduled and has not started
-	ExtraApprovals   int                 `json:"more,omitzero"`         // demanded by a hook
-	AskedWithCode    bool                `json:"coded,omitzero"`        // requested with a TOTP code, or soon after one
-	ApprovedWithCode []statement.Hash    `json:"proved,omitempty"`      // decisions made with a TOTP code, or soon after one
-	EndedOn          EndedHosts          `json:"ended_on,omitempty"`    // hosts that reported the end
-	WindowOver       statement.Time      `json:"over,omitzero"`         // see updateWindowOver
-	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`     // alerts whose on_alert action has been applied
-	SignIn           *policy.SignIn      `json:"sign_in,omitzero"`      // the requester's SSO login, without groups
-	SignInsEnd       statement.Time      `json:"sign_ins_end,omitzero"` // see updateSignInsEnd
-	FormerUntil      statement.Time      `json:"former_until,omitzero"` // see recomputeGrant
+	ID             broker.RequestID    `json:"id"`
+	Index          uint64              `json:"index"` // index of the RequestFiled event
+	FiledAt        statement.Time      `json:"filed_at"`
+	State          broker.RequestState `json:"state"`
+	ClosedAt       statement.Time      `json:"closed_at,omitzero"` // when the request or its grant ended
+	EndedBy        statement.Person    `json:"ended_by,omitzero"`  // empty if a policy revision ended the request or grant
+	Dossier        broker.Dossier      `json:"dossier"`
+	Grant          *broker.Grant       `json:"grant"` // null until approved
+	Issued         []Issued            `json:"issued"`
+	Waiting        bool                `json:"waiting,omitzero"` // the grant is scheduled and has not started
+	ExtraApprovals int                 `json:"more,omitzero"`    // how many extra approvals a hook demanded
+	// AskedWithCode is true if the requester gave a TOTP code with the request, or shortly before.
+	AskedWithCode bool `json:"coded,omitzero"`
+	// ApprovedWithCode lists the decisions whose approver gave a TOTP code with the decision, or shortly before.
+	ApprovedWithCode []statement.Hash `json:"proved,omitempty"`
+	EndedOn          EndedHosts       `json:"ended_on,omitempty"` // hosts that reported the grant's end
+	// WindowOver is when the window ends, if it has started while the request is still pending; see updateWindowOver.
+	WindowOver  statement.Time     `json:"over,omitzero"`
+	Alerted     []policy.AlertRule `json:"alerted,omitempty"`     // alerts whose on_alert action has been applied
+	SignIn      *policy.SignIn     `json:"sign_in,omitzero"`      // the requester's SSO login, without groups
+	SignInsEnd  statement.Time     `json:"sign_ins_end,omitzero"` // when the first SSO login expires; see updateSignInsEnd
+	FormerUntil statement.Time     `json:"former_until,omitzero"` // the grant's end before it was shortened
 
-	ScheduledEnd statement.Time `json:"scheduled_end,omitzero"` // see updateScheduledEnd
+	ScheduledEnd statement.Time `json:"scheduled_end,omitzero"` // the end of the scheduled window; see updateScheduledEnd
 
 	Body      statement.Request `json:"-"` // decoded from Dossier.Request
 	approvals []approval        // in the order filed
@@ -49,9 +52,9 @@ type Issued struct {
 	Serial uint64        `json:"serial"`
 }
 
-// updateWindowOver sets WindowOver for a pending request that has enough approvals for hosts, while brokers still wait
-// for TOTP codes or for a hook's extra approvals. The window starts as soon as the ordinary quorum is complete, so the
-// request expires when that window ends.
+// updateWindowOver sets WindowOver, the time at which a still pending request runs out of window. The window starts as
+// soon as the quorum that hosts check is complete, even if brokers are still waiting for TOTP codes or a hook's extra
+// approvals. The request expires when that window ends.
 func (s *State) updateWindowOver(r *Request) {
 	r.WindowOver = 0
 	if g, err := broker.Prove(s.chain, r.Dossier); err == nil {
@@ -92,7 +95,8 @@ func (s *State) awaitsBrokerChecks(r *Request) bool {
 			s.chain.Current().Roles[r.Body.Role].Factors.Approve == policy.TOTP)
 }
 
-// StateAt returns the request's state at now. A pending request expires by itself, even before that is recorded.
+// StateAt returns the request's state at the given time. A pending request counts as expired even before its expiry is
+// logged.
 func (r Request) StateAt(now statement.Time) broker.RequestState {
 	if r.State == broker.StatePending && now >= r.expires() {
 		return broker.StateExpired
@@ -253,8 +257,8 @@ func (t *transition) checkExtension(a broker.SignedRequest) error {
 	return nil
 }
 
-// MaxOpen is how many requests of one person may be pending or live at once. Each stays in every broker's memory for as
-// long as it lasts, and its grant on the hosts.
+// MaxOpen limits how many pending requests and live grants one user may have at once. Each takes up memory on every
+// broker while it lasts, and grants are stored on hosts too.
 const MaxOpen = 200
 
 func (t *transition) checkOpenCount() error {
@@ -271,7 +275,7 @@ type requestKey struct {
 	role   statement.RoleName
 	hosts  statement.Hash // hash of the labels, or of the space-separated host names
 
-	// From rules 5, requests that differ in any of these fields are not duplicates.
+	// From rules version 5, requests that differ in any of these fields are not duplicates.
 	at             statement.Time
 	duration       statement.Seconds
 	reason, ticket string
@@ -319,7 +323,8 @@ func (t *transition) checkDuplicate(a broker.SignedRequest) error {
 	return nil
 }
 
-// requestFor finds a request that the signer may see. Any other is refused as if it did not exist.
+// requestFor looks up a request. If the signer may not see the request, it returns the same error as for a missing
+// request.
 func (t *transition) requestFor(id broker.RequestID) (*Request, error) {
 	r, filed := t.state.requests[id.Stem()]
 	isVisible := filed && MaySee(t.chain.Current(), r, t.signer)
@@ -363,8 +368,8 @@ func (t *transition) checkAskedWithCode(checked broker.CheckedDossier) error {
 	return broker.Refuse(broker.Denied, "code-wanted", checked.Request.Stem().Request(), checked.Request.Role)
 }
 
-// openGrant logs the grant for a fully approved request, and one certificate for each of its keys. Prove does not
-// verify the signatures a second time, because statement.Open cached them when checked was built.
+// openGrant logs the grant for a fully approved request, and one certificate for each of its keys. The call to
+// broker.Prove does not verify the signatures again, because statement.Open has already cached the results.
 func (t *transition) openGrant(checked broker.CheckedDossier, d broker.Dossier, by statement.Hash) error {
 	g, err := broker.Prove(t.chain, d)
 	if err != nil {

@@ -10,12 +10,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Epoch describes the period since an operator's restore. Requests from before it are void. The zero Epoch is the time
-// before any restore.
+// Epoch describes the period since an operator restored the deployment. Requests from before the restore are void. The
+// zero Epoch is the time before any restore.
 type Epoch struct {
-	Number uint64           `json:"number"` // 1 or more; higher than every earlier one
-	Begun  statement.Time   `json:"begun"`  // when the operator signed
-	Person statement.Person `json:"person"` // the operator
+	Number uint64           `json:"number"` // at least 1, and higher than that of any earlier epoch
+	Begun  statement.Time   `json:"begun"`  // when the operator signed the restore
+	Person statement.Person `json:"person"` // the operator who restored
 	Index  uint64           `json:"index"`  // index of the EpochBegun event
 	Proof  statement.Proof  `json:"proof"`  // the restore statement
 }
@@ -28,7 +28,7 @@ func (s *State) Epoch() Epoch {
 	return *s.cluster.Epoch
 }
 
-// matchesProof reports whether a decoded epoch says the same as its statement.
+// matchesProof reports whether a decoded epoch's fields agree with its signed restore message.
 func (e *Epoch) matchesProof() bool {
 	if e == nil {
 		return true
@@ -38,9 +38,9 @@ func (e *Epoch) matchesProof() bool {
 		e.Index == body.Size
 }
 
-// beginEpoch handles the first command on restored disks. Unless the audit log ends exactly where the signed restore
-// says, it is refused without an event, so a restore cannot be replayed. Time continues from the operator's clock,
-// because a wrong clock on the brokers may be the reason for the restore.
+// beginEpoch handles the first command on restored disks. The audit log must end exactly where the signed restore
+// message says. Otherwise the command is refused without an event, so a restore cannot be replayed. Time continues from
+// the operator's clock, because a wrong clock on the brokers may be the reason for the restore.
 func (t *transition) beginEpoch(c Command) (Outcome, error) {
 	o, err := statement.Open(c.Proof)
 	if err != nil {
@@ -98,13 +98,14 @@ func (s *State) checkEpoch(h statement.Head) error {
 	return nil
 }
 
-// CheckAfterRestore refuses an SSO session or a job's token from before the newest restore, because the backup may lack
-// a block of its subject. Only brokers know of such blocks, while hosts remember blocked keys.
+// CheckAfterRestore refuses an SSO session or a CI job's token from before the latest restore, because its subject may
+// have been blocked after the backup was taken. Only brokers know of blocked subjects, whereas hosts remember blocked
+// keys.
 func (s *State) CheckAfterRestore(signer Signer, kind statement.Kind) error {
 	switch {
 	case s.Rules() < feature.RestoreEndsSSO || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun:
 		return nil
-	case kind == statement.KindEnrolment: // a pool's host that the backup lacks enrols again with its old token
+	case kind == statement.KindEnrolment: // a pool host that is missing from the backup enrols again with its old token
 		return nil
 	case signer.Listed() && kind != statement.KindRequest && kind != statement.KindDecision:
 		return nil // operators must be able to finish a restore while the provider is down
@@ -112,8 +113,8 @@ func (s *State) CheckAfterRestore(signer Signer, kind statement.Kind) error {
 	return broker.Refuse(broker.Denied, "sign-in-before-restore", signer.Person, s.Epoch().Begun)
 }
 
-// beginEpoch applies a restore. The brokers that the policy lists are its founders. Disks that were members before
-// never return.
+// beginEpoch applies a restore. The brokers that the policy lists become the founders of the restored cluster. Disks
+// that were members before can never rejoin.
 func (s *State) beginEpoch(e *event.EpochBegun) {
 	body := bodyOf[statement.Restore](e.Proof)
 	for _, m := range s.cluster.Members {
@@ -142,8 +143,8 @@ func (s *State) beginEpoch(e *event.EpochBegun) {
 
 	clear(s.asks)
 	s.limitUnblockTimes()
-	s.announced = nil       // its delay was measured with a clock that may have been wrong
-	s.setProposalProof(nil) // it may have been declined since the backup
+	s.announced = nil       // the revision's delay was measured with a clock that may have been wrong
+	s.setProposalProof(nil) // the proposal may have been declined since the backup
 
 	s.raiseRules(e.Rules)
 	s.cluster.Founding = s.chain.Ref().Revision

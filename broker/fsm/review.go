@@ -15,7 +15,7 @@ import (
 // review is a grant that awaits review. It stores the holder's SSO login itself, because it outlives the Request.
 type review struct {
 	broker.Review `json:",embed"`
-	SignIn        *policy.SignIn `json:"sign_in,omitzero"` // as in Request
+	SignIn        *policy.SignIn `json:"sign_in,omitzero"` // the holder's SSO login, without groups
 }
 
 func (r review) holder() Signer { return Signer{r.Person, r.SignIn} }
@@ -65,7 +65,7 @@ type personRole struct {
 	role   statement.RoleName
 }
 
-// Renewals returns the renewals that stewards have not answered by a policy revision, the oldest first.
+// Renewals returns the requests to extend eligibility that no policy revision has answered yet, oldest first.
 func (s *State) Renewals() []broker.Renewal {
 	return slices.SortedFunc(maps.Values(s.renewals), func(a, b broker.Renewal) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Person, b.Person), cmp.Compare(a.Role, b.Role))
@@ -165,8 +165,9 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 	return nil
 }
 
-// MayReview reports whether a user may review an emergency grant. Auditors and the role's approvers may, but not their
-// own grant if somebody else could. doc must come from Document.As with the user's SSO login.
+// MayReview reports whether a user may review an emergency grant. Auditors and the role's approvers may review, but
+// nobody may review their own grant if another reviewer exists. doc must come from Document.As with the user's SSO
+// login.
 func MayReview(doc *policy.Document, r broker.Review, person statement.Person) bool {
 	if doc.MayBeSameUser(person, r.Person) {
 		return isOnlyReviewer(doc, r, person)
@@ -174,7 +175,7 @@ func MayReview(doc *policy.Document, r broker.Review, person statement.Person) b
 	return isReviewer(doc, r, person)
 }
 
-// isAboutApproval reports whether the review examines the approvers too. Then only auditors may give it.
+// isAboutApproval reports whether the review also examines the approvers' conduct. Only auditors may do such a review.
 func isAboutApproval(r broker.Review) bool {
 	return r.Alert == policy.FastApproval || r.Alert == policy.SamePair
 }

@@ -2,8 +2,8 @@ package fsm
 
 import "pim-ssh/broker"
 
-// rules4Wordings holds the texts and hints that rules 4 write to the audit log, where they differ from today's. They
-// must not change, because brokers of release 0.1.0 write the same ones and auditors replay old events.
+// rules4Wordings holds the texts and hints that are logged under rules version 4, where they differ from today's. They
+// must not change, because brokers of release 0.1.0 write the same texts and auditors replay old events.
 var rules4Wordings = map[broker.Code]broker.Wording{
 	"approval-foreign-host": {Hint: "approve again without it"},
 	"approval-too-long": {Text: "{person} approved {approved} s, but {asked} s were asked",

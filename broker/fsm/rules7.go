@@ -7,9 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// needsRules7 reports whether brokers of release 0.3.0 cannot read a message, because it has a new field or a name with
-// a dot or an escape. Before rules 7 the cluster may include such brokers, so every broker refuses the message without
-// an event, as they do.
+// needsRules7 reports whether a message is too new for brokers of release 0.3.0: it has a new field, or a name with a
+// dot or an escape. Before rules version 7 the cluster may include such brokers, so newer brokers must also refuse the
+// message without logging an event.
 func needsRules7(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Report:
@@ -43,7 +43,7 @@ func hasNewName(b statement.Body) bool {
 			}
 		}
 	case statement.Enrolment:
-		if token, err := statement.Open(b.Token); err == nil { // a token that does not open is refused later
+		if token, err := statement.Open(b.Token); err == nil { // an invalid token is refused later
 			names = append(names, token.Body.Header().Person)
 		}
 	}

@@ -58,8 +58,8 @@ func (s Signer) is(other Signer) bool {
 	return s.Holder() == other.Holder() && s.JobKey() == other.JobKey()
 }
 
-// Owns reports whether s may see and end other's requests as its own. A user's listed key also owns the requests made
-// in their name through SSO alone, but not the other way round.
+// Owns reports whether s may see and end the other signer's requests as its own. A user's listed key also owns the
+// requests made in their name through SSO alone, but not the other way round.
 func (s Signer) Owns(other Signer) bool {
 	return s.is(other) || (s.Listed() && s.Person == other.Person && !other.isMachine())
 }
@@ -83,8 +83,8 @@ func (s Signer) HasRights(doc *policy.Document) bool {
 	return false
 }
 
-// CheckTime refuses an SSO login that has expired or is dated in the future. It compares with now, because the signer
-// chooses the time in a message.
+// CheckTime refuses an SSO login that has expired or is dated in the future. It uses the current time instead of the
+// message's, which the signer chooses.
 func (s Signer) CheckTime(now statement.Time) error {
 	switch {
 	case s.SignIn == nil:
@@ -133,7 +133,7 @@ func (s *State) signInOf(h statement.Head, p statement.Proof) *policy.SignIn {
 	return signer.SignIn
 }
 
-// needsRules6 reports whether brokers of release 0.2.0 cannot read a message. Before rules 6 the cluster may include
+// needsRules6 reports whether brokers of release 0.2.0 cannot read a message. Before rules version 6 the cluster may include
 // such brokers, so the message is refused without an event. User names with an @ need no check of their own, because
 // they always come with an ID token.
 func needsRules6(b statement.Body) bool {

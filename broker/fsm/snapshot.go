@@ -52,7 +52,7 @@ type snapshot struct {
 
 	Unblocked map[Holder]statement.Time `json:"unblocked,omitempty"`
 
-	// History is the output of policy.Save. It replaces Policy in raft's snapshots from rules 8.
+	// History is the output of policy.Save. It replaces Policy in raft's snapshots from rules version 8.
 	History []byte `json:"history,omitempty"`
 }
 
@@ -123,7 +123,8 @@ func EncodeState(s *State) ([]byte, error) {
 // encoding of the state that they describe. Another version is ErrUnknownVersion.
 func DecodeState(data []byte) (*State, error) { return decodeState(data, policy.VerifySaved) }
 
-// DecodeOwnState is DecodeState for a snapshot on this broker's disk, whose policy history it has verified before.
+// DecodeOwnState is like DecodeState, but for a snapshot on this broker's own disk, whose policy history the broker has
+// already verified.
 func DecodeOwnState(data []byte) (*State, error) { return decodeState(data, policy.Load) }
 
 func decodeState(data []byte, readHistory func([]byte) (policy.Chain, error)) (*State, error) {

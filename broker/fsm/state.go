@@ -21,7 +21,7 @@ type State struct {
 	now          statement.Time
 	chain        policy.Chain
 	adopted      []uint64 // adopted[i] is the index of the event that adopted revision i+1
-	forked       uint64   // the revision that was signed twice, while it is the newest; else 0
+	forked       uint64   // the newest revision number if two policies were signed with it, otherwise 0
 	requests     map[broker.Stem]*Request
 	hosts        hostTable
 	outcomes     map[statement.Hash]*firstOutcome
@@ -30,18 +30,18 @@ type State struct {
 	usage        map[usageKey]*usage
 	reviews      map[broker.GrantID]review
 	renewals     map[personRole]broker.Renewal
-	removedHosts map[statement.Key]*RemovedHost // by identity
-	droppedHosts map[statement.Key]*droppedHost // by identity
+	removedHosts map[statement.Key]*RemovedHost // by the host's identity key
+	droppedHosts map[statement.Key]*droppedHost // by the host's identity key
 	asks         map[statement.AskCode]Ask
 
 	announced  *Announced                           // the revision that waits for its delay, or nil
-	proposals  []Proposal                           // made since the newest revision; only the last can be open
+	proposals  []Proposal                           // proposals for the next revision; only the last can be open
 	breakglass map[statement.Hash]BreakglassSession // unreviewed break-glass sessions, by the hash of their report
 	blocked    map[statement.Key]broker.BlockedKey
-	providers  []providerKeys // ordered by last change; chain holds the same keys
+	providers  []providerKeys // identity providers' keys, ordered by last change; also stored in s.chain
 
 	blockedSubjects map[Holder]BlockedSubject
-	unblockedAt     map[Holder]statement.Time // see unblocked.go
+	unblockedAt     map[Holder]statement.Time // when each SSO subject was unblocked; see unblocked.go
 	spendings       table[string, spending]   // today's use of the daily budgets, by spenderKey
 
 	// What follows is derived from the above and never encoded.
@@ -55,12 +55,13 @@ type State struct {
 	identities map[statement.Key]statement.HostName
 	poolSizes  map[statement.PoolName]int  // number of enrolled hosts in each pool
 	dropOrder  table[string, *droppedHost] // droppedHosts, the oldest first
-	sweepAt    statement.Time              // sweep has nothing to delete until after this time
+	sweepAt    statement.Time              // State.sweep has nothing to delete until after this time
 
-	usageSweepAt statement.Time // like sweepAt, but for usage, which is large and rarely needs a sweep
+	usageSweepAt statement.Time // like sweepAt, but for the usage map, which is large and rarely needs a sweep
 
-	// Every change of requests, hosts, outcomes, factors, entries, removedHosts, droppedHosts, usage, blockedSubjects or
-	// spendings must call Set on the matching one.
+	// Each digestMap below tracks the hash of one of the maps above. Every change to requests, hosts, outcomes,
+	// factors, breakglass, removedHosts, droppedHosts, usage, blockedSubjects or spendings must call Set on the
+	// matching digestMap.
 	requestSums    digestMap[broker.Stem]
 	hostSums       digestMap[statement.HostName]
 	outcomeSums    digestMap[statement.Hash]
@@ -85,10 +86,10 @@ type firstOutcome struct {
 type storedRefusal struct {
 	Kind broker.Kind   `json:"kind"`
 	Msg  broker.Reason `json:"msg"`
-	Hint *string       `json:"hint,omitzero"` // set only under rules 4
+	Hint *string       `json:"hint,omitzero"` // set only under rules version 4
 }
 
-// NewState returns the state before the first event. It refuses everything but a first policy.
+// NewState returns the state before the first event. That state accepts only the first policy revision.
 func NewState() *State {
 	return &State{
 		requests:     map[broker.Stem]*Request{},
@@ -147,7 +148,8 @@ type Start struct {
 	Hours policy.Hours
 }
 
-// maxStarts limits the starts in one Tick. The rest wait for the next Tick.
+// maxStarts limits how many scheduled grants have their hours checked for one Tick. Further grants wait for the next
+// Tick.
 const maxStarts = 1000
 
 // Starts returns the due grants whose hours the leader must check before it proposes a Tick, sorted by ID. Roles
@@ -182,7 +184,7 @@ func (s *State) Request(id broker.RequestID) (Request, bool) {
 // Requests returns every stored request, with its grant if it became one, in the order filed.
 func (s *State) Requests() []Request { return s.RequestsWhere(func(*Request) bool { return true }) }
 
-// RequestsWhere is like Requests, but returns only those for which wanted is true. wanted must not modify its argument.
+// RequestsWhere is like Requests, but filters them with the given function, which must not modify its argument.
 func (s *State) RequestsWhere(wanted func(*Request) bool) []Request {
 	var all []Request
 	for _, r := range s.requests {
@@ -228,7 +230,7 @@ func (s *State) Grants() []Request {
 // HasOpenRequests reports whether a holder has a request that is pending, or a grant that is not over.
 func (s *State) HasOpenRequests(who Signer) bool { return s.openBy[who.Holder()] > 0 }
 
-// Inbox returns the requests that somebody can decide at now, in the order filed.
+// Inbox returns the requests that an approver can decide at the given time, oldest first.
 func (s *State) Inbox(approver Signer, now statement.Time) []Request {
 	doc := s.chain.Current().As(approver.SignIn)
 	var inbox []Request
@@ -308,7 +310,7 @@ func (r *storedRefusal) err() error {
 	return r.Msg.Refusal(r.Kind, r.Hint)
 }
 
-// adoptionOutcome returns the outcome of a policy that is in the chain.
+// adoptionOutcome returns the original outcome for a policy revision that has already been adopted.
 func (s *State) adoptionOutcome(hash statement.Hash) Outcome {
 	if revision := s.chain.RevisionOf(hash); revision != 0 {
 		return Outcome{Index: s.adopted[revision-1]}

@@ -17,13 +17,13 @@ type table[K ~string, V any] interface {
 	get(key K) (V, bool)
 	set(key K, value V)
 	delete(key K)
-	// at returns the zero value for a missing key.
+	// at returns a key's value, or the zero value if the key is missing.
 	at(key K) V
 	// first returns the value of the least key.
 	first() V
 	// values iterates in the order of the keys. The table must not change meanwhile.
 	values() iter.Seq[V]
-	// from is values, starting at the first key that is not less than first.
+	// from iterates over the values in key order, skipping the keys that sort before the given key.
 	from(first K) iter.Seq[V]
 	clone() table[K, V]
 }

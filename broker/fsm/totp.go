@@ -16,7 +16,8 @@ func (t *transition) checkCode(kind policy.FactorKind, fresh statement.Seconds, 
 
 	f := t.state.factors[person]
 	switch {
-	case !t.signer.Listed(): // even if the user's listed key has recently sent a correct code
+	// Refuse a key that the policy does not list, even if the user recently sent a correct code with a listed key.
+	case !t.signer.Listed():
 		return broker.Refuse(broker.Denied, "code-needs-listed-key", person)
 	case f == nil || len(f.Sealed) == 0:
 		return broker.Refuse(broker.Denied, "factor-missing", person)
@@ -61,7 +62,7 @@ func (f *factor) checkUnused(judged *broker.CodeCheck, wrong broker.Code) error 
 	return nil
 }
 
-// used reports whether a right code was used before.
+// used reports whether a correct TOTP or recovery code has been used before.
 func (f *factor) used(code broker.CodeCheck) bool {
 	if code.Recovery != 0 {
 		return f.Recovered&(1<<code.Recovery) != 0
@@ -73,18 +74,19 @@ func (f *factor) used(code broker.CodeCheck) bool {
 type factor struct {
 	Person      statement.Person `json:"person"`
 	Sealed      []byte           `json:"sealed,omitempty"`   // the seed, age-encrypted for the brokers; empty after a reset
-	At          statement.Time   `json:"at"`                 // when it was enrolled
+	At          statement.Time   `json:"at"`                 // when the seed was enrolled
 	Step        uint64           `json:"step,omitzero"`      // the latest 30 s time step whose code was used
-	Recovered   uint32           `json:"recovered,omitzero"` // bit n: recovery code n was used
+	Recovered   uint32           `json:"recovered,omitzero"` // bit n is set if recovery code n was used
 	Failures    int              `json:"failures,omitzero"`  // wrong codes since the last right one
 	LockedUntil statement.Time   `json:"locked_until,omitzero"`
 	Proved      statement.Time   `json:"proved,omitzero"` // when a correct code was last accepted
-	// Was is the hash of Sealed before the seed was last re-encrypted. The leader may have checked a code against that
-	// file just before.
+	// Was is the hash that Sealed had before the seed was last re-encrypted. It is kept because the leader may have
+	// checked a code against the old ciphertext just before the change.
 	Was statement.Hash `json:"was,omitzero"`
 }
 
-// After MaxFailures wrong codes in a row, no code is accepted for a while. That time doubles with each lock.
+// After MaxFailures wrong TOTP codes in a row, the user's codes are refused for a while. Each lockout is twice as long
+// as the last, up to lockLongest.
 const (
 	MaxFailures = 5
 	lockFirst   = statement.Seconds(15 * 60)
@@ -169,7 +171,8 @@ func (t *transition) resetFactor(b statement.Factor, p statement.Proof) error {
 	return nil
 }
 
-// enrolFactor stores a new TOTP seed. The code that confirmed it is marked as used, along with all earlier time steps.
+// enrolFactor stores a new TOTP seed. The code that confirmed the enrolment is marked as used, along with all earlier
+// time steps.
 func (s *State) enrolFactor(e *event.FactorEnrolled) {
 	f := &factor{Person: e.Person, Sealed: bodyOf[statement.Factor](e.Proof).Sealed, At: e.At}
 	if e.Checks.Code != nil {
@@ -178,7 +181,7 @@ func (s *State) enrolFactor(e *event.FactorEnrolled) {
 	s.putFactor(f)
 }
 
-// resetFactor deletes a seed and the number of wrong codes.
+// resetFactor deletes a user's TOTP seed and their count of wrong codes.
 func (s *State) resetFactor(e *event.FactorReset) { s.putFactor(&factor{Person: e.Of, At: e.At}) }
 
 // recordCodeAttempt records a successful or failed TOTP attempt. A correct code that was used before counts as neither,
@@ -210,7 +213,7 @@ func (s *State) recordCodeAttempt(person statement.Person, code *broker.CodeChec
 	s.putFactor(&f)
 }
 
-// markUsed marks a right code as used.
+// markUsed marks a correct TOTP or recovery code as used.
 func (f *factor) markUsed(code broker.CodeCheck, now statement.Time) {
 	if code.Recovery > 0 {
 		f.Recovered |= 1 << code.Recovery

@@ -6,12 +6,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An unblock lets a subject log in again, but does not revive its sessions, because a thief may have one. The limit is
-// the time of the unblock and not that of the block: the identity provider knows nothing of either, and issues tokens
-// in between.
+// An unblock lets an SSO subject log in again, but its old sessions stay invalid, because they may have been stolen.
+// The cutoff is the time of the unblock, not of the block, because the identity provider keeps issuing tokens while the
+// subject is blocked.
 //
-// There is no margin for clock skew. It would keep the user out for that long after every mistaken block, and a thief
-// who can authenticate seconds before the unblock can also do so after it.
+// There is no margin for clock skew. A margin would keep the user out for that long after every mistaken block, and a
+// thief who can authenticate seconds before the unblock can also do so afterwards.
 
 // noteUnblock records the time of an unblock, which invalidates the existing SSO sessions of the subject or workload
 // identity. Only stewards can make this map grow, so it is never pruned.
@@ -43,8 +43,8 @@ func (s *State) checkAfterUnblock(signer Signer) error {
 	return nil
 }
 
-// checkSignerSubject is CheckSubjectNotBlocked for the statement that is being decided. A block removes no host from a
-// pool, so after the unblock a dropped host can return with the token that it enrolled with.
+// checkSignerSubject applies CheckSubjectNotBlocked to the signer of the current message. As an exception, a dropped
+// pool host may rejoin after an unblock with its old token, because a block does not remove hosts from a pool.
 func (t *transition) checkSignerSubject(body statement.Body) error {
 	if e, is := body.(statement.Enrolment); is && t.state.returnsWithItsToken(e) {
 		return t.state.checkNoSubjectBlock(t.signer)

@@ -10,16 +10,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file is the one place that works out which hosts have not confirmed the early end of a grant. It only reads the
-// state, and no decision depends on it. Where the state cannot tell whether a host had the grant, it counts the host.
+// This file is the only place that works out which hosts have not confirmed the early end of a grant. It only reads the
+// state, and no decision depends on it. If the state cannot tell whether a host had the grant, the host is assumed to
+// have had it.
 
 // EarlyEnd is a grant that ended before the time that its hosts were told: it was revoked or returned, or a policy
 // revision shortened it.
 type EarlyEnd struct {
 	Request
 	Until       statement.Time    // a host that has not heard of the end may run the grant's sessions until then
-	Confirmed   int               // how many of its hosts have reported the end
-	Unconfirmed []UnconfirmedHost // the others, sorted by name
+	Confirmed   int               // how many of the grant's hosts have reported the end
+	Unconfirmed []UnconfirmedHost // hosts that have not reported the end, sorted by name
 }
 
 // UnconfirmedHost is a host that may have a grant and has not reported its end.
@@ -35,7 +36,7 @@ type Listing string
 // The values of Listing.
 const (
 	HostEnrolled Listing = "enrolled"
-	HostDropped  Listing = "dropped" // dropped from its pool; it can still confirm if it rejoins
+	HostDropped  Listing = "dropped" // dropped from its pool; can still confirm a grant's end after rejoining
 	HostRemoved  Listing = "removed" // removed by an operator; brokers accept no more reports from it
 )
 
@@ -50,8 +51,9 @@ func (s *State) EarlyEndOf(r Request, now statement.Time) iter.Seq[EarlyEnd] {
 	return func(yield func(EarlyEnd) bool) { yield(machines.earlyEnd(r, until)) }
 }
 
-// UnconfirmedEnds returns the early ends that some host has not confirmed and whose window is not over, in the order
-// filed. It looks only at the requests that wanted accepts. Iterate after the state's lock is released.
+// UnconfirmedEnds iterates over the grants that ended early, but that a host may still honour: the host has not
+// confirmed the end, and the original window is not over. The grants are filtered by the given function, and come
+// oldest first. Release the state's lock before iterating.
 func (s *State) UnconfirmedEnds(now statement.Time, wanted func(*Request) bool) iter.Seq[EarlyEnd] {
 	machines := s.machines()
 	extensions := s.extensions()
@@ -95,8 +97,8 @@ func (s *State) extensions() map[broker.GrantID][]*Request {
 	return of
 }
 
-// sessionsUntil returns when the sessions of a grant end on a host that hears nothing more. They continue under the
-// grant's extensions.
+// sessionsUntil returns when a grant's sessions end on a host that has lost contact with the brokers. That includes the
+// time of the grant's extensions, under which the sessions continue.
 func sessionsUntil(r *Request, extensions map[broker.GrantID][]*Request) statement.Time {
 	until := r.lastMoment()
 	for _, next := range extensions[r.Grant.ID] {
@@ -121,7 +123,8 @@ func (m *machines) earlyEnd(r Request, until statement.Time) EarlyEnd {
 		count(UnconfirmedHost{h.Name, HostEnrolled, h.SeenAt}, confirmed)
 	}
 
-	// Confirmations are stored by host name. One dated after this host left came from a new host that reuses the name.
+	// Confirmations are stored by host name. A confirmation dated after this host left came from a new host that reuses
+	// the name.
 	former := func(host UnconfirmedHost, leftIndex uint64, leftAt statement.Time) {
 		if leftIndex > r.Index && m.formerCouldHonour(&r, host.Name) {
 			ended, reported := r.EndedOn.of(host.Name)
@@ -138,7 +141,7 @@ func (m *machines) earlyEnd(r Request, until statement.Time) EarlyEnd {
 		former(UnconfirmedHost{Name: f.Name, Listing: HostRemoved}, f.Index, f.At)
 	}
 
-	for _, name := range r.Grant.Hosts { // a dropped host may have been forgotten
+	for _, name := range r.Grant.Hosts { // Also count named hosts that were dropped from a pool and are no longer in the state.
 		if !known[name] && m.hosts.at(name) == nil {
 			_, confirmed := r.EndedOn.of(name)
 			count(UnconfirmedHost{Name: name, Listing: HostDropped}, confirmed)
@@ -179,7 +182,8 @@ func couldHonour(c policy.Chain, r *Request, h *EnrolledHost) bool {
 	return broker.LastSelecting(c, r.Body.Policy.Revision, *r.Grant, h.Name, h.labelsUnder) != 0
 }
 
-// formerCouldHonour is couldHonour for a machine that has left. The state knows its labels only if it was in a pool.
+// formerCouldHonour is like couldHonour, but for a removed or dropped host. Such a host's labels are known only if the
+// host was in a pool.
 func (m *machines) formerCouldHonour(r *Request, name statement.HostName) bool {
 	if !r.Grant.HasOpenHosts() {
 		return slices.Contains(r.Grant.Hosts, name)

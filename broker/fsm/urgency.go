@@ -20,7 +20,7 @@ type Urgency int
 // Routine is the zero value and the first to be refused, because an unknown command could lead to access.
 const (
 	Routine  Urgency = iota // could lead to access
-	Recovery                // admins may need it before they can send an Urgent command
+	Recovery                // admins may need this command before they can send an Urgent command
 	Notice                  // does not change access and may be frequent, like a host's report
 	Urgent                  // takes access away, changes the brokers, or frees disk space
 )
@@ -37,8 +37,9 @@ func (s *State) UrgencyOf(c Command) Urgency {
 	}
 }
 
-// urgency is the list of what works in an emergency. Only requests and decisions need their body. Decide uses it too,
-// so moving a signed message between "yes" and "no" for an expired policy requires new cluster rules.
+// urgency classifies a command by the emergencies in which it still works. The body is needed only for requests and
+// decisions. Decide uses this function too, so changing which signed messages work under an expired policy requires a
+// new rules version.
 func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
 	switch body := body.(type) {
 	case statement.Request:
@@ -61,7 +62,7 @@ func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
 	case ReportHost, DropHosts, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, WarnOfDisk,
 		SumRefusals, RaiseRules:
 		return Notice
-	case AdoptPolicy, SetProviderKeys, ResealFactors: // the last two keep approvers' SSO and TOTP working
+	case AdoptPolicy, SetProviderKeys, ResealFactors: // SetProviderKeys and ResealFactors keep approvers' SSO and TOTP working.
 		return Recovery
 	default:
 		return Routine

@@ -11,7 +11,7 @@ type Host struct {
 	Accounts []Account      `json:"accounts"`
 	Sudo     []SudoRule     `json:"sudo"` // in sudo's order
 	Defaults []SudoDefaults `json:"sudo_defaults"`
-	Standing []Privilege    `json:"standing"` // without dates
+	Standing []Privilege    `json:"standing"` // privileges that need no grant, without their dates
 	Unknown  []string       `json:"unknown"`  // what could not be read
 }
 
@@ -22,7 +22,7 @@ type Account struct {
 	Groups  []string `json:"groups"`
 	GIDs    []uint32 `json:"gids"`
 	Keys    []Key    `json:"keys"`
-	Expired bool     `json:"expired"` // nobody can log in to it
+	Expired bool     `json:"expired"` // nobody can log in to the account
 
 	NoPassword    bool `json:"no_password,omitzero"`    // /etc/shadow has no usable password for the account
 	UnlistedShell bool `json:"unlisted_shell,omitzero"` // the account's shell is not in /etc/shells
@@ -48,10 +48,11 @@ type SudoRule struct {
 	Password bool     `json:"password"` // the rule has no NOPASSWD tag
 	Limits   []string `json:"limits"`   // further restrictions: hosts, excluded users, NOEXEC, dates, digests
 
-	Users     []string `json:"users,omitzero"`      // the rule's full user list, if that list has exclusions
-	Tags      []string `json:"tags,omitzero"`       // PASSWD and EXEC, which override Defaults
-	AsDefault bool     `json:"as_default,omitzero"` // the rule names no target, so runas_default applies instead of As
-	Elsewhere bool     `json:"elsewhere,omitzero"`  // the rule applies only to other hosts
+	Users []string `json:"users,omitzero"` // the rule's full user list, if that list has exclusions
+	Tags  []string `json:"tags,omitzero"`  // PASSWD and EXEC, which override Defaults
+	// AsDefault is true if the rule names no target account. sudo's runas_default then applies instead of the As field.
+	AsDefault bool `json:"as_default,omitzero"`
+	Elsewhere bool `json:"elsewhere,omitzero"` // the rule applies only to other hosts
 }
 
 // SudoDefaults is a Defaults line of sudoers that may apply on this host. Only the options in DecidingDefaults are

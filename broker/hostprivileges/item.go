@@ -27,8 +27,8 @@ const (
 	usedMark       = "; used "
 )
 
-// fields returns the first and the last field of an item, with their marks. The kind of a break-glass privilege moves
-// into the detail.
+// fields returns the KIND and DETAIL fields of the privilege's line in a report. For a break-glass privilege, KIND is
+// "break-glass" and the real kind moves into DETAIL.
 func (p Privilege) fields() (what, detail string) {
 	what = string(p.Kind)
 	detail = p.MarkedDetail()
@@ -38,7 +38,7 @@ func (p Privilege) fields() (what, detail string) {
 	return what, detail
 }
 
-// fromFields is the inverse of fields.
+// fromFields rebuilds a Privilege from the fields of its line in a report. It is the inverse of Privilege.fields.
 func fromFields(what, subject, detail string) Privilege {
 	p := Privilege{Kind: Kind(what), Subject: subject, Detail: detail}
 	if kind, rest, found := strings.Cut(detail, ": "); what == breakGlassMark && found {
@@ -60,7 +60,8 @@ func (p Privilege) MarkedDetail() string {
 	return p.Detail
 }
 
-// String returns the item without its dates. It stays the same as long as the privilege exists.
+// String returns the privilege's line in a report, without the dates. The result stays the same as long as the
+// privilege exists.
 func (p Privilege) String() string {
 	what, detail := p.fields()
 	return Line(what, p.Subject, detail)
@@ -82,8 +83,8 @@ func (p Privilege) Item() string {
 	return text.Shorten(p.String(), statement.MaxItem-len(dates)) + dates
 }
 
-// ParseItem reads an item. Subject and Detail stay as Escape escaped them. An item of another form becomes the
-// Detail of a privilege of KindUnknown.
+// ParseItem parses one line of a host's privilege report. It does not unescape Subject and Detail. A line in an unknown
+// format becomes the Detail of a privilege of KindUnknown.
 func ParseItem(item string) Privilege {
 	line, used := cutDay(item, usedMark)
 	line, since := cutDay(line, seenMark)
@@ -118,7 +119,8 @@ func cutDay(line, mark string) (before string, day time.Time) {
 	return line[:at], day
 }
 
-// lastDates matches what Effective leaves out of an item: up to two dates, in any order, as brokers of 0.2.0 did.
+// lastDates matches the trailing dates that Effective strips from a report item. Like brokers of 0.2.0, it accepts up
+// to two dates in any order.
 var lastDates = regexp.MustCompile(`((` + sinceMark + `|` + seenMark + `|` + usedMark + `)\d{4}-\d\d-\d\d){1,2}$`)
 
 // Effective returns those items of a report that give access now and are not break-glass, without their dates. Brokers

@@ -5,13 +5,13 @@ import "pim-ssh/broker/statement"
 // Residue holds the changes that a host found after a grant, before they are truncated to fit a report. Readers get
 // them back with statement.Report.LeftBehind.
 type Residue struct {
-	Findings []string // made by Line
+	Findings []string // each formatted by the Line function
 	Cleared  string   // why the grant cannot have caused the findings; empty if it may have
 	Beside   string   // other grants that may have caused the findings
 }
 
-// Items returns the findings as report items, dropping the least serious to stay within the limit most, which must be
-// at least 4.
+// Items returns the findings as report items, dropping the least serious to stay within the given limit. The limit must
+// be at least 4.
 func (r Residue) Items(most int) []string {
 	found := statement.Residue{Cleared: r.Cleared}
 	if r.Beside != "" {

@@ -27,7 +27,7 @@ const (
 	KindAccepted   Kind = "accepted" // a finding that root accepts
 	KindUnknown    Kind = "unknown"  // something could not be read, or the item has another form
 
-	KindCloudAgent    Kind = "cloud agent"          // a cloud's API can run commands as root through it
+	KindCloudAgent    Kind = "cloud agent"          // lets a cloud's API run commands as root
 	KindAcceptedAgent Kind = "accepted cloud agent" // a cloud agent that host.yaml accepts
 )
 
@@ -39,12 +39,13 @@ type Privilege struct {
 	Void       bool   // ineffective while the host enforces; only for a password or a sudo rule
 	BreakGlass bool   // belongs to the custodians, as the policy intends
 
-	Since time.Time // when the file that grants it last changed; zero if unknown
-	Seen  bool      // Since is only the time when the host first noticed the privilege
+	Since time.Time // when the file that grants the privilege last changed; zero if unknown
+	Seen  bool      // if true, the Since field is only when the host first noticed the privilege
 	Used  time.Time // when the account last logged in or used sudo; zero: unknown
 }
 
-// GroupPrivilege returns the Privilege for an account's membership of a group. means describes what the group allows.
+// GroupPrivilege returns the Privilege for an account's membership of a group. The last argument describes what the
+// group allows.
 func GroupPrivilege(account, group, means string) Privilege {
 	return Privilege{Kind: KindGroup, Subject: account, Detail: group + ", " + means}
 }
@@ -55,7 +56,7 @@ func (p Privilege) Group() string {
 	return group
 }
 
-// SudoPrivilege is a sudo rule of a user or a group, in a file.
+// SudoPrivilege returns the Privilege for a user's or group's rule in a sudoers file.
 func SudoPrivilege(who, as, commands, file string) Privilege {
 	return Privilege{Kind: KindSudoRule, Subject: who, Detail: "(" + as + ") " + commands + inFile + file}
 }
@@ -72,7 +73,8 @@ func (p Privilege) RunAs() string {
 // rule's command can contain the same text.
 func (p Privilege) MayBeIn(dir string) bool { return strings.Contains(p.Detail, inFile+dir+"/") }
 
-// KeyPrivilege is a key in an account's authorized_keys file; why says what makes the account privileged.
+// KeyPrivilege returns the Privilege for a key in an account's authorized_keys file. The last argument says why the
+// account is privileged.
 func KeyPrivilege(account, keyType, fingerprint, comment, file, why string) Privilege {
 	return Privilege{Kind: KindKey, Subject: account,
 		Detail: keyType + " " + fingerprint + " " + comment + inFile + file + "; " + why}
@@ -94,7 +96,8 @@ func (p Privilege) KeyFile() string {
 	return file
 }
 
-// privilegeJSON is a Privilege in the output of pim-hostd, whose fields are those of an item.
+// privilegeJSON is the JSON form of a Privilege in pim-hostd's output. It has the same fields as the privilege's line
+// in a report.
 type privilegeJSON struct {
 	What    string    `json:"what"`
 	Subject string    `json:"subject"`

@@ -42,9 +42,9 @@ func (h Host) matchTarget(r SudoRule, run Run) Match {
 	return m
 }
 
-// Judge determines whether the rule h.Sudo[i], which must list run.Command, is certain to allow the run without
-// restrictions. If so, whyNot is empty, and password says whether the caller may be asked for their own password. If in
-// doubt, it returns a reason in whyNot.
+// Judge determines whether the rule h.Sudo[i] is certain to allow a sudo run without restrictions. The rule must list
+// run.Command. If the run is allowed, whyNot is empty, and the password result says whether sudo may ask for the
+// caller's own password. If there is any doubt, whyNot gives the reason.
 func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	rule := h.Sudo[i]
 	limits := slices.DeleteFunc(slices.Clone(rule.Limits), func(limit string) bool {

@@ -63,8 +63,8 @@ func (a Account) isNamed(word string) Match {
 	return matchName([]string{a.Name}, word)
 }
 
-// matchName reports whether names contains word. It returns Maybe if they differ only in case, because the result then
-// depends on the sudo implementation and its Defaults.
+// matchName reports whether a name from sudoers is in a list of names. It returns Maybe if the match differs only in
+// case, because the result then depends on the sudo implementation and its Defaults.
 func matchName(names []string, word string) Match {
 	switch {
 	case slices.Contains(names, word):
@@ -75,7 +75,7 @@ func matchName(names []string, word string) Match {
 	return No
 }
 
-// Names reports whether the rule is for the account on this host. Its Limits may still keep it from matching.
+// Names reports whether the rule applies to the account on this host. The rule's Limits may still prevent a match.
 func (r SudoRule) Names(a Account) Match {
 	if r.Elsewhere {
 		return No
@@ -90,8 +90,8 @@ func (r SudoRule) Names(a Account) Match {
 // special lists the characters that make a sudoers command a pattern.
 const special = `*?[\^`
 
-// covers reports whether the sudoers pattern word matches all (Yes), possibly some (Maybe) or none (No) of the commands
-// that the pattern command matches.
+// covers compares two sudoers command patterns. It reports whether the first pattern matches all (Yes), possibly some
+// (Maybe) or none (No) of the commands that the second matches.
 func covers(word, command string) Match {
 	program, args, _ := strings.Cut(word, " ")
 	itsProgram, itsArgs, _ := strings.Cut(command, " ")
@@ -114,7 +114,7 @@ func mayBeSameProgram(a, b string) bool {
 }
 
 func mayBeSameArguments(a, b string) bool {
-	if a == "" || b == "" { // in sudoers, a command without arguments allows any
+	if a == "" || b == "" { // in sudoers, a command listed without arguments may be run with any arguments
 		return true
 	}
 	return mayBeSameText(strings.TrimSuffix(a, `""`), strings.TrimSuffix(b, `""`)) || mayBeSameText(a, b)

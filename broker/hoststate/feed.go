@@ -13,8 +13,8 @@ import (
 // MaxLine is the maximum size of an encoded State in bytes, including the newline.
 const MaxLine = 128 << 10
 
-// Feed passes a host's latest State to its stream to the brokers. The zero value is ready to use. It is safe for
-// concurrent use.
+// Feed hands a host's latest State to the connection that streams it to the brokers. The zero value is ready to use.
+// Feed is safe for concurrent use.
 type Feed struct {
 	mu      sync.Mutex // guards all fields
 	state   State
@@ -22,7 +22,8 @@ type Feed struct {
 	changed chan struct{} // closed by the next Publish; nil if nobody is waiting
 }
 
-// Publish replaces the state. Each call sends a line: a host calls it every hoststate.Every.
+// Publish replaces the host's state, which causes one line to be sent to the brokers. Hosts call it at the interval
+// hoststate.Every.
 func (f *Feed) Publish(state State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -53,7 +53,7 @@ type Finding struct {
 	Issuer statement.IssuerName `json:"issuer,omitzero"`
 }
 
-// RefusesEverything returns a finding under which no new grant works on a host.
+// RefusesEverything returns a finding that blocks all new grants on a host.
 func RefusesEverything(id, what, next string) Finding {
 	return Finding{ID: id, Where: "agent", What: what, Next: next, Refuses: []string{"groups", "logins", "sudo"},
 		AllRoles: true}
@@ -62,15 +62,16 @@ func RefusesEverything(id, what, next string) Finding {
 // SilentID is the ID of the finding that Silent returns.
 const SilentID = "silent"
 
-// Silent returns the finding of a host that brokers do not hear from. It may not learn of a new grant.
+// Silent returns the finding for a host that is out of contact with the brokers. Such a host may not learn of a new
+// grant.
 func Silent(why string) Finding {
 	return RefusesEverything(SilentID, why,
 		"pim-hostd doctor; if the agent or its uplink hangs: systemctl restart pim-hostd; if no grant gives you root, "+
 			"log in with break-glass or at the console")
 }
 
-// FromReport derives a State from the readiness report of a host that sends none. policyVersion is the format version
-// of the current policy.
+// FromReport derives a State from a host's readiness report, for hosts that do not send a State. policyVersion is the
+// format version of the current policy.
 func FromReport(r broker.Readiness, policyVersion int) State {
 	state := State{Mode: r.Mode, Version: r.Version, PolicyVersion: PolicyVersionOfRelease(r.Version),
 		More: r.Items}
@@ -114,8 +115,8 @@ func (f Finding) RefusesRole(role statement.RoleName) bool {
 	return len(f.Refuses) > 0 && (f.AllRoles || slices.Contains(f.Roles, role))
 }
 
-// IsAboutDisk reports whether the finding says that a disk is full, read-only or hung. Grants work in spite of that, but
-// lists of hosts and requests still show its cause.
+// IsAboutDisk reports whether the finding is about a full, read-only or hung disk and does not block grants. Lists of
+// hosts and requests still show such a finding's cause.
 func (f Finding) IsAboutDisk() bool { return strings.HasPrefix(f.ID, "disk_") && len(f.Refuses) == 0 }
 
 // Refusal returns the first finding that blocks access, if there is one.

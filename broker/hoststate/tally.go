@@ -17,15 +17,15 @@ type Tally struct {
 	// At is the last time when the host had no unsent reports. It is zero if that has not happened since the agent
 	// started.
 	At      statement.Time `json:"at,omitzero"`
-	Last    uint64         `json:"last,omitzero"`    // sequence number of the last report before At, even if lost
+	Last    uint64         `json:"last,omitzero"`    // sequence number of the last report before At, even if that report was lost
 	Backlog bool           `json:"backlog,omitzero"` // the host has had unsent reports ever since At
 }
 
-// TallyEvery is how often a host without a backlog signs a new tally.
+// TallyEvery is how often a host with no unsent reports signs a new Tally.
 const TallyEvery = 30 * time.Second
 
-// SignsTallies reports whether this version of pim-hostd signs tallies. A host signs its version in its readiness reports,
-// under any rules, so a broker that withholds the tallies cannot pass it off as an older release.
+// SignsTallies reports whether a version of pim-hostd signs a Tally of its reports. Hosts always sign their version in
+// their readiness reports, so a broker that withholds a host's Tally cannot claim that the host is too old to send one.
 func SignsTallies(version string) bool { return !isBefore040(version) }
 
 // tallyKind is the message kind under which tallies are signed, so that a tally cannot pass for a report.
@@ -42,7 +42,8 @@ func (t Tally) Sign(identity ssh.Signer) (statement.Proof, error) {
 	return statement.SignPayload(tallyKind, payload, identity)
 }
 
-// OpenTally verifies that a host's identity key signed a tally. It ignores unknown members: the host may be a later build.
+// OpenTally decodes a Tally and verifies that the host's identity key signed it. It ignores unknown JSON fields,
+// because the host may run a newer build.
 func OpenTally(p statement.Proof, identity statement.Key) (t Tally, err error) {
 	signers, err := statement.OpenPayload(tallyKind, p)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Slack is how far a host's times may lie outside a window, because clocks differ.
+// Slack is how far the times in a host's reports may lie outside a grant's window, to allow for clock skew.
 const Slack = 2 * broker.MaxAhead
 
-// The reasons why an Account may fail to verify.
+// The reasons why the audit of a grant or break-glass session (an Account) may fail to verify.
 const (
 	Unapproved     verdict.Code = "unapproved"      // nothing proves the grant or break-glass session
 	OutsideGrant   verdict.Code = "outside-grant"   // a host reports sessions of a grant that did not cover it
@@ -50,18 +50,17 @@ type Reporter struct {
 	Reports []Report
 }
 
-// Gap is something that is missing from an account, or wrong with it.
+// Gap is something missing or wrong in the hosts' reports about a grant or break-glass session.
 type Gap struct {
 	verdict.Reason
 	First, Last uint64 // the numbers of the missing reports, if they are known
 }
 
-// Account checks that the hosts' reports about a grant are complete. The grant is verified if every host that could
-// have honoured it has sent a closing report, and no report is missing between the host's last one before the grant and
-// the closing one. A closing report is either the end of the grant, or a report of something after the window that was
-// sent in order.
+// Account checks that the hosts' reports about a grant are complete. Every host that could have honoured the grant must
+// have sent a closing report. That is either the report of the grant's end, or an in-order report of something after
+// the window. No report may be missing between the host's last report before the grant and its closing report.
 //
-// If only is not empty, just that host is checked.
+// If the last argument names a host, only that host is checked.
 func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Account {
 	a := Account{id: string(g.Body().ID), grant: &g, from: g.from, until: g.until, now: now}
 	if len(g.proofs) == 0 {
@@ -118,7 +117,7 @@ func (f *Fleet) BreakglassAccount(host statement.HostName, session string, now s
 	return a
 }
 
-// addHost checks every machine that has had the given host name, and adds its reports and gaps to a.
+// addHost checks every machine that has had the given host name, and adds their reports and gaps to the Account.
 func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel bool) {
 	isAccountedFor := !isNamed
 	isConcerned := isNamed
@@ -167,7 +166,8 @@ func (a *Account) ownReports(m *machine) []int {
 	return slices.DeleteFunc(slices.Clone(m.index[topic{session: a.breakglass}]), func(i int) bool { return !a.isAbout(&m.reports[i].body) })
 }
 
-// relatedReports returns the value for Reporter.Reports: the reports in own, plus others about the same sessions.
+// relatedReports returns the value for Reporter.Reports: the reports at the given indexes, plus other reports about the
+// same sessions.
 func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
 	topics := map[topic]bool{{isBreakglassAnchor: a.grant == nil}: true}
 	for _, i := range own {
@@ -202,9 +202,9 @@ func (a *Account) checkCovers(m *machine, retired statement.Time) error {
 	return a.grant.CheckHost(m.host)
 }
 
-// checkNumbers looks for gaps in the sequence numbers of a machine's reports, from the last one before the access to
-// the first that shows it has ended. Brokers that hide a whole session leave such a gap. It returns the last number
-// checked.
+// checkNumbers looks for gaps in the sequence numbers of a machine's reports, because brokers that hide a whole session
+// leave such a gap. It checks from the last report before the access to the first report that shows the access has
+// ended, and returns the last number checked.
 func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	name := m.host.Name()
 	first, last, closing := a.span(m, own)
@@ -248,8 +248,8 @@ func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	return sequence
 }
 
-// DescribeHole returns the message for a gap in the sequence numbers of a host's reports. from is zero if it is
-// unknown.
+// DescribeHole returns the message for a gap in the sequence numbers of a host's reports. The start time is zero if it
+// is unknown.
 func DescribeHole(host statement.HostName, skipped uint64, from, until statement.Time) string {
 	when := "before " + until.String()
 	if from != 0 {
@@ -272,13 +272,14 @@ func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 
 	lastOwn := -1
 	for _, i := range own {
-		// Leftovers and refusals may be reported long after the end, and do not show that the access went on.
+		// Changes left behind and refused sessions may be reported long after the grant's end, so they do not show that
+		// the access continued.
 		if what := m.reports[i].body.What; what != statement.ResidueFound && what != statement.SessionRefused {
 			lastOwn = i
 		}
 	}
 
-	hasBegun := false // once set, a report with an earlier date only means that the clock went back
+	hasBegun := false // Once the grant has begun, a report with an earlier date only means that the host's clock went back.
 	for last = first; last < len(m.reports) && (last <= lastOwn || !c.IsClosed()); last++ {
 		r := &m.reports[last].body
 		c.See(r)
@@ -298,8 +299,8 @@ func (a *Account) beginsAfter(r *statement.Report) bool {
 	return !a.isAbout(r) && r.Created < a.from
 }
 
-// firstSinceStart returns a position before which no report is about the access. For a grant, the report before it was
-// signed before the window.
+// firstSinceStart returns the index in m.reports at which to start checking: no earlier report is about the access. For
+// a grant, the report just before that index was signed before the window began.
 func (a *Account) firstSinceStart(m *machine, own []int) int {
 	if a.grant == nil {
 		return own[0]
@@ -349,7 +350,7 @@ func (a *Account) add(gap Gap, code verdict.Code, format string, args ...any) {
 	a.gaps = append(a.gaps, gap)
 }
 
-// Verdict returns verified if the account has no gap.
+// Verdict returns the audit's result, which is "verified" if there are no gaps.
 func (a Account) Verdict() verdict.Verdict {
 	if a.from == 0 && len(a.gaps) == 0 {
 		return verdict.Verdict{}
@@ -361,15 +362,15 @@ func (a Account) Verdict() verdict.Verdict {
 	return verdict.Of(reasons...)
 }
 
-// Gaps returns what is missing or wrong.
+// Gaps returns what is missing or wrong in the hosts' reports.
 func (a Account) Gaps() []Gap { return slices.Clone(a.gaps) }
 
-// Hosts returns the names of the hosts that the account depends on, sorted.
+// Hosts returns the sorted names of the hosts whose reports the audit depends on.
 func (a Account) Hosts() []statement.HostName { return slices.Clone(a.names) }
 
-// Reporters returns the machines whose reports count, by name and then by age.
+// Reporters returns the machines whose reports were audited, sorted by name and then by age.
 func (a Account) Reporters() []Reporter { return slices.Clone(a.reporters) }
 
-// Window returns when the access began and ended. Both are zero if nothing proves it, and until is zero for a
-// break-glass session whose end was not reported.
+// Window returns when the access began and ended. Both times are zero if nothing proves the access. The end is zero for
+// a break-glass session whose end was not reported.
 func (a Account) Window() (from, until statement.Time) { return a.from, a.until }

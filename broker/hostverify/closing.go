@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// commandDelay is how long after a sudo run began a host may still be waiting for its line in sudo's log.
+// commandDelay is how long a host may wait for a sudo run's command to appear in sudo's log.
 const commandDelay statement.Seconds = 30
 
 // Closing reads one host's reports in sequence order, to find out when the host has finished reporting on a grant or
@@ -18,12 +18,12 @@ type Closing struct {
 	hasSudo    bool // the grant allows sudo; otherwise sudo runs in its sessions belong to another grant
 
 	isEnded     bool
-	isBehind    bool // the report of the end overtook earlier reports, which are still due
+	isBehind    bool // the grant's end was reported ahead of earlier reports, which are still due
 	hasSessions bool
 
 	// Hosts up to 0.3.0 report the end of a grant without waiting for the commands of its last sudo runs.
 	runs  []sudoRun      // sudo runs whose command has not been reported yet, oldest first
-	heard statement.Time // the host has sent everything that it signed before this
+	heard statement.Time // the host has sent every report that it signed before this time
 }
 
 type sudoRun struct {
@@ -31,7 +31,7 @@ type sudoRun struct {
 	began   statement.Time
 }
 
-// NewClosing returns the Closing for a grant whose window, with those of its extensions, ends at until.
+// NewClosing returns the Closing for a grant that ends at the given time, including its extensions.
 func NewClosing(grant string, until statement.Time) *Closing {
 	return &Closing{grant: grant, until: until, hasSudo: true}
 }
@@ -50,7 +50,9 @@ func (c *Closing) See(r *statement.Report) {
 	case isEnd:
 		c.isEnded = true
 		c.isBehind = false
-	case c.isBehind: // a report with a later time proves nothing, because it may have overtaken the backlog too
+	// While earlier reports are still due, a report with a later time proves nothing, because it may have jumped the
+	// queue too.
+	case c.isBehind:
 	case isAbout && r.What == statement.HostLeft, c.isAfterWindow(r):
 		c.isEnded = true
 	}
@@ -90,8 +92,9 @@ func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 	}
 }
 
-// nearestRun returns the index of the run that began closest to at, or -1 if none is within commandDelay. On a tie it
-// picks the first, because later runs may belong to the restarted agent, which reports their session IDs.
+// nearestRun returns the index of the sudo run that began closest to the given time, or -1 if none is within
+// commandDelay. On a tie it picks the earlier run, because later runs may belong to the restarted agent, which reports
+// their session IDs.
 func (c *Closing) nearestRun(at statement.Time) int {
 	nearest := -1
 	least := statement.Time(commandDelay)

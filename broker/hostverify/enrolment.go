@@ -45,14 +45,14 @@ var ErrNotPinned = errors.New("a former operator's key signed it, and the stewar
 // Host is a host whose enrolment passed Verify. The enrolment is certainly genuine only if Doubt returns nil.
 type Host struct {
 	claim  Claim
-	labels map[string]string // under the newest revision
+	labels map[string]string // the host's labels under the newest policy revision
 	doubt  error
 }
 
-// Verify checks that an operator or a pool admitted the host, under the policy revision that its token names.
+// Verify checks that an operator or a pool admitted the host, under the policy revision that the host's token names.
 //
-// isKnown says that the caller has verified this machine before. It then remains genuine after its operator has left,
-// or its cloud provider has replaced the key that signed its token.
+// isKnown says that the caller has verified this machine before. A known machine stays trusted after its operator has
+// left, or after its cloud provider has replaced the key that signed its token.
 func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
 	token := c.token.body
 	switch {
@@ -157,7 +157,7 @@ func (h Host) Enrolment() statement.Enrolment { return h.claim.enrolment }
 // Proof returns the signed enrolment.
 func (h Host) Proof() statement.Proof { return h.claim.proof }
 
-// Token returns the host's token. Its labels are replaced by those that the host has under the newest revision.
+// Token returns the host's enrolment token, with the labels replaced by the host's labels under the newest revision.
 func (h Host) Token() Token {
 	token := h.claim.token
 	token.body.Labels = h.labels

@@ -15,9 +15,9 @@ import (
 type Fleet struct {
 	trust       Trust
 	hasAllHosts bool
-	machines    map[statement.HostName][]*machine // the oldest first
+	machines    map[statement.HostName][]*machine // the machines that have had each name, oldest first
 	terms       map[statement.HostName]Machines
-	vouched     map[statement.HostName]Machines        // confirmed by the caller or by a signed removal; unordered
+	vouched     map[statement.HostName]Machines        // machines confirmed by the caller or by a signed removal; unordered
 	reporters   map[string]map[statement.HostName]bool // for each grant, the hosts that reported on it
 }
 
@@ -48,8 +48,9 @@ func (m *machine) indexFrom(first int) {
 	}
 }
 
-// NewFleet returns an empty fleet. known are the enrolments that the caller has verified before. hasAllHosts says that
-// the caller adds every host that a grant's labels may select, and not only those that it knows to be concerned.
+// NewFleet returns an empty fleet. The known parameter lists the enrolments that the caller has verified before.
+// hasAllHosts says that the caller will add every host that a grant's labels may select, not just the hosts known to be
+// involved.
 func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 	f := &Fleet{trust: t, hasAllHosts: hasAllHosts, machines: map[statement.HostName][]*machine{},
 		vouched:   map[statement.HostName]Machines{},
@@ -60,9 +61,9 @@ func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 	return f
 }
 
-// AddRemoval adds an operator's removal of a host. It ignores one that is forged, or that a former operator may have
-// signed after leaving. A valid removal also confirms that the machine was genuine, which is needed because stewards do
-// not pin the enrolments of removed hosts.
+// AddRemoval adds an operator's removal of a host. It ignores a removal that is forged, or that a former operator may
+// have signed after leaving. A valid removal also confirms that the machine was genuine, which is needed because
+// stewards do not pin the enrolments of removed hosts.
 func (f *Fleet) AddRemoval(p statement.Proof) {
 	r, err := VerifyRemoval(f.trust.Chain, p)
 	if err == nil && f.trust.whenLogged(p).BackingOfSigner(p, r.signer, r.body.Policy.Revision) == policy.Backed {
@@ -106,7 +107,7 @@ func (f *Fleet) AddDrop(name statement.HostName, identity statement.Key, at stat
 	f.terms[name].Drop(identity, at)
 }
 
-// VerifyReport verifies that an enrolled machine signed a report. It does not add it.
+// VerifyReport verifies that an enrolled machine signed a report, without adding the report to the fleet.
 func (f *Fleet) VerifyReport(p statement.Proof) (Report, error) {
 	_, report, err := f.openReport(p)
 	return report, err
@@ -125,7 +126,7 @@ func (f *Fleet) openReport(p statement.Proof) (*machine, Report, error) {
 	return m, report, err
 }
 
-// AddReport verifies and adds a report, or all reports of a batch. A repeated one counts once.
+// AddReport verifies and adds a report, or all reports of a batch. Duplicate reports count once.
 func (f *Fleet) AddReport(p statement.Proof) error {
 	m, report, err := f.openReport(p)
 	if err != nil {
@@ -168,8 +169,9 @@ func (f *Fleet) machine(name statement.HostName, identity statement.Key) *machin
 	return nil
 }
 
-// retired returns when a machine was removed, or another got its name; zero if neither happened. Brokers can hide a
-// removal, and the key of a discarded machine is easier to get than that of a running one.
+// retired returns when a machine was removed or another machine took its name, or zero if neither happened. Reuse of
+// the name counts because brokers can hide a removal, and a discarded machine's key is easier to steal than a running
+// machine's.
 func (f *Fleet) retired(m *machine) statement.Time {
 	name := m.host.Name()
 	return slices.Concat(f.terms[name], f.vouched[name]).retired(m.host.Identity(), m.enrolled)

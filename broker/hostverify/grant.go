@@ -14,8 +14,10 @@ import (
 // Grant is a grant whose signed messages were valid under some policy revision, even if they are not under the current
 // one.
 type Grant struct {
-	trust       Trust
-	proofs      []proof // the grant under the oldest revision that allows it; AsOpened may add the logged version
+	trust Trust
+	// Proofs[0] is the grant as proved under the oldest revision that allows it. AsOpened may append the version of the
+	// grant that the brokers logged.
+	proofs      []proof
 	revisions   Revisions
 	continued   []broker.GrantID // the grant and its extensions
 	from, until statement.Time
@@ -50,7 +52,8 @@ func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
 	return g, nil
 }
 
-// firstProof returns the proof under the oldest revision for which d proves a grant that satisfies fits.
+// firstProof finds the oldest revision under which the signed messages prove a grant that the fits callback accepts,
+// and returns that proof.
 func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof, error) {
 	request, _, first := broker.OpenStatement[statement.Request](t.Chain, d.Request)
 	if first != nil {
@@ -66,7 +69,7 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 		if err == nil {
 			err = errors.New("they prove a different user, role, hosts, accounts or time window")
 		}
-		// Unavailable only means that an approval refers to a later revision, so a later error is more useful.
+		// Prefer any later error to Unavailable, which only means that an approval refers to a newer revision.
 		if first == nil || broker.KindOf(first) == broker.Unavailable {
 			first = err
 		}
@@ -148,7 +151,8 @@ func givesSame(a, b broker.Grant) bool {
 		a.Reach.Any == b.Reach.Any && slices.Equal(a.Reach.Names, b.Reach.Names) && maps.Equal(a.Reach.Labels, b.Reach.Labels)
 }
 
-// ExtendedBy prolongs the window if next extends this grant, or one of its extensions: sessions continue under it.
+// ExtendedBy returns g with a longer window if the given grant extends g, directly or through other extensions.
+// Sessions continue under an extension.
 func (g Grant) ExtendedBy(next Grant) Grant {
 	if n := next.Body(); n.Person == g.Body().Person && slices.Contains(g.continued, n.Extends) {
 		g.continued = append(slices.Clip(g.continued), n.ID)
@@ -191,8 +195,8 @@ type Revisions struct {
 	Last      uint64
 }
 
-// LastSelecting is broker.LastSelecting for the host that enrolled with token. It ignores revisions older than the
-// token's, which that host never used.
+// LastSelecting calls broker.LastSelecting for the host that enrolled with the given token. It ignores revisions older
+// than the token, because the host never used them.
 func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement.HostToken) uint64 {
 	first := max(r.Requested, token.Policy.Revision)
 	return broker.LastSelecting(c.Until(max(first, r.Last)), first, g, token.Name, func(doc *policy.Document) map[string]string {
@@ -200,8 +204,8 @@ func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement
 	})
 }
 
-// UpTo returns the grant limited to revisions up to the given one, which should be the last during its window. A host
-// that only a later revision selects is then audited only if it has reported on the grant.
+// UpTo returns a copy of the grant that ignores revisions after the given one. Pass the last revision in effect during
+// the grant's window. A host that only a later revision selects is then audited only if it has reported on the grant.
 func (g Grant) UpTo(revision uint64) Grant {
 	g.revisions.Last = revision
 	return g
@@ -214,7 +218,8 @@ func (g Grant) selects(h Host) bool {
 	})
 }
 
-// CheckHost returns nil if the hosts' own rule would let a host honour the grant under some revision since the request.
+// CheckHost returns nil if a host could have honoured the grant under some revision since the request. It uses the same
+// check as hosts do.
 func (g Grant) CheckHost(h Host) error {
 	if h.Name() == "" {
 		return errNoHost

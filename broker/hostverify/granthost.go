@@ -4,8 +4,8 @@ import (
 	"pim-ssh/broker"
 )
 
-// CheckHost returns an error if a grant never applies to a host, under the one revision that proved it. It applies the
-// hosts' own rule to the first moment of the window, as if the policy did not expire and nobody had ended the grant.
+// CheckHost returns an error if a grant never applies to a host under the revision that proved the grant. It runs the
+// same check as hosts do, at the start of the window, ignoring the policy's expiry and any early end.
 func CheckHost(g broker.Grant, h broker.Host) error {
 	g.Newest = g.From
 	g.Expires = g.Until

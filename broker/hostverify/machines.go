@@ -13,7 +13,7 @@ import (
 // events.
 type Machines []Term
 
-// Term is a time for which one machine had a host's name without interruption.
+// Term is an uninterrupted period in which one machine had a host name.
 type Term struct {
 	Identity    statement.Key
 	Token       statement.HostToken
@@ -22,7 +22,8 @@ type Term struct {
 	Removed     statement.Time // zero unless an operator removed the machine, which may be after Until
 }
 
-// Enrol gives the name to a machine, unless it has the name already. Use the result, as with append.
+// Enrol records that a machine took the host name, unless the machine has it already. Like append, it returns the
+// updated slice.
 func (all Machines) Enrol(identity statement.Key, token statement.HostToken, at statement.Time) Machines {
 	current := all.current()
 	if current.Until == broker.Never && current.Identity == identity {
@@ -33,8 +34,8 @@ func (all Machines) Enrol(identity statement.Key, token statement.HostToken, at 
 	return append(all, Term{Identity: identity, Token: token, From: at, Until: broker.Never})
 }
 
-// Drop records that brokers dropped a machine from its pool. Drops are unsigned, so one is ignored unless it names the
-// current machine and that is a pool host.
+// Drop records that brokers dropped a machine from its pool. Drops are unsigned, so a drop is ignored unless the
+// machine is a pool host and currently has the name.
 func (all Machines) Drop(identity statement.Key, at statement.Time) {
 	current := all.current()
 	if current.Until == broker.Never && current.Identity == identity && current.Token.Pool != "" {
@@ -53,7 +54,7 @@ func (all Machines) Remove(identity statement.Key, at statement.Time) {
 	}
 }
 
-// current returns the newest term, or a zero one.
+// current returns the newest Term, or an empty Term if there is none.
 func (all Machines) current() *Term {
 	if len(all) == 0 {
 		return &Term{}
@@ -61,19 +62,20 @@ func (all Machines) current() *Term {
 	return &all[len(all)-1]
 }
 
-// Of returns the terms of one machine.
+// Of returns the periods in which one machine had the host name.
 func (all Machines) Of(identity statement.Key) Machines {
 	return slices.DeleteFunc(slices.Clone(all), func(t Term) bool { return t.Identity != identity })
 }
 
-// wasPresent reports whether a machine had enrolled by until, and was not dropped for the whole time since from.
+// wasPresent reports whether a machine had enrolled by the end of a period, and was not dropped from its pool
+// throughout that period.
 func (all Machines) wasPresent(identity statement.Key, from, until statement.Time) bool {
 	return slices.ContainsFunc(all.Of(identity), func(t Term) bool {
 		return t.From <= until && (!t.IsDropped || t.Until >= from)
 	})
 }
 
-// retired returns when a machine was removed, or another enrolled after it; zero if neither happened.
+// retired returns when a machine was removed or another machine took its name, or zero if neither happened.
 func (all Machines) retired(identity statement.Key, enrolled statement.Time) (first statement.Time) {
 	for _, t := range all {
 		var at statement.Time

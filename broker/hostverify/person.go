@@ -14,8 +14,8 @@ import (
 type Permission func(*policy.Document, *policy.SignIn) bool
 
 // VerifyPerson verifies that a message was signed by the user whom it names, and that isAllowed (if not nil) accepts
-// them. It tries each revision, starting with the one that the message names, and returns the policy history up to the
-// first that passes.
+// that user. It tries each revision, starting with the one that the message names. It returns the policy history up to
+// the first revision that passes.
 func (t Trust) VerifyPerson(opened statement.Opened, isAllowed Permission) (none policy.Chain, first error) {
 	head := opened.Body.Header()
 	if err := broker.CheckHead(t.Chain, head); err != nil {

@@ -28,9 +28,9 @@ func (t Token) Signature() statement.Signer {
 	return t.opened.Signers[0]
 }
 
-// VerifyToken checks that the current policy admits a token, at any time and without a cloud provider's signature. It
-// is for a broker that has verified the token with VerifyNewToken before, and for the host that holds the token.
-// Everyone else uses Claim.Verify.
+// VerifyToken checks that the current policy admits an enrolment token. It checks neither the time nor a cloud
+// provider's signature. It is meant for a broker that has already verified the token with VerifyNewToken, and for the
+// host that holds the token. Everyone else uses Claim.Verify.
 func VerifyToken(c policy.Chain, p statement.Proof) (Token, error) {
 	t, err := openToken(c, p)
 	if err == nil {
@@ -47,8 +47,8 @@ func openToken(c policy.Chain, p statement.Proof) (Token, error) {
 	return Token{body, opened}, err
 }
 
-// checkSigner checks that the token's key belongs to its pool, or to an operator who used the required MFA.
-// Only brokers can check that an operator by role had an open window.
+// checkSigner checks that the key that signed the token belongs to the token's pool, or to an operator who used the
+// required MFA. If the signer is an operator through an admin role, only brokers can check that their grant was active.
 func (t Token) checkSigner(doc *policy.Document) error {
 	if t.body.Pool != "" {
 		return poolenrol.CheckMember(doc, t.body, t.Signer())

@@ -11,13 +11,14 @@ import (
 type Trust struct {
 	// Chain is the policy history, with those keys of identity providers that the reader has fetched itself.
 	Chain policy.Chain
-	// LoggedKeys are identity providers' keys as brokers logged them. A host that depends on them has a Doubt.
+	// LoggedKeys are identity providers' keys as brokers logged them. If a host can be verified only with these keys,
+	// Host.Doubt returns an error.
 	LoggedKeys []policy.KeySet
-	// CurrentPools accepts only those hosts of pools that the newest revision admits. It is for a caller who is about
-	// to connect to a host, and not for one who reads about the past.
+	// CurrentPools accepts a pool host only if the newest revision admits it. Set it when about to connect to a host,
+	// but not when auditing the past.
 	CurrentPools bool
-	// OperatorChecked says that the caller has verified this very enrolment before, so the revision that an operator's
-	// token names need not be read again. It applies only to a known machine.
+	// OperatorChecked says that the caller has verified this exact enrolment before, which saves reading the revision
+	// that the operator's token names. It applies only if Claim.Verify is called with isKnown.
 	OperatorChecked bool
 	// LoggedUnder maps the hash of an enrolment or removal to the revision in effect when it was logged. Audits of the
 	// past set it, so that a message stays valid after the operator's or pool's key has left the policy.
@@ -33,7 +34,8 @@ func (t Trust) whenLogged(p statement.Proof) policy.Chain {
 	return t.Chain
 }
 
-// withLoggedKeys returns the policy history up to a revision, with both the fetched and the logged keys.
+// withLoggedKeys returns the policy history up to a revision, with the identity providers' keys that brokers logged as
+// well as those that the caller fetched.
 func (t Trust) withLoggedKeys(revision uint64) policy.Chain {
 	then := t.Chain.Until(revision)
 	if len(t.LoggedKeys) == 0 {

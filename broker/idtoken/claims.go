@@ -14,7 +14,7 @@ type Claims map[string]jsontext.Value
 // anyText tolerates invalid Unicode, so that one bad string does not make the other claims unreadable.
 var anyText = jsontext.AllowInvalidUTF8(true)
 
-// find returns nil for a claim that is missing.
+// find returns the claim at a path, or nil if it is missing.
 func (c Claims) find(path string) jsontext.Value {
 	if value, has := c[path]; has {
 		return value
@@ -37,7 +37,8 @@ func (c Claims) Has(path string) bool { return c.find(path) != nil }
 // Text returns a string claim, or the JSON text of a number or boolean claim. It returns "" for anything else.
 func (c Claims) Text(path string) string { return textOf(c.find(path)) }
 
-// Texts returns each member of a list as Text does. A single value is a list of one.
+// Texts returns the elements of a list claim, each converted as by Text. A single value is treated as a list with one
+// element.
 func (c Claims) Texts(path string) []string {
 	value := c.find(path)
 	var members []jsontext.Value
@@ -74,12 +75,12 @@ func textOf(value jsontext.Value) string {
 	case '0', 't', 'f':
 		return string(value)
 	case '"':
-		_ = json.Unmarshal(value, &text) // invalid Unicode leaves it empty
+		_ = json.Unmarshal(value, &text) // invalid Unicode leaves the text empty
 	}
 	return text
 }
 
-// Time returns a number of seconds since 1970. Anything else, and any time after the year 5000, is zero.
+// Time reads a claim as Unix seconds. It returns zero for any other value, and for a time after the year 5000.
 func (c Claims) Time(path string) statement.Time {
 	var seconds float64
 	if json.Unmarshal(c.find(path), &seconds) != nil || seconds < 1 || seconds > 1e11 {

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ErrNoKey says that none of the given keys signed a token. The provider may have a new one.
+// ErrNoKey says that none of the given keys signed a token. The provider may have a new key.
 var ErrNoKey = errors.New("the token is not signed by any known key of the identity provider")
 
 // Token is a well-formed token. Its claims are untrusted until Verify has succeeded. Callers share the
@@ -58,7 +58,7 @@ func Parse(compact string) (Token, error) {
 	return t, nil
 }
 
-// Verify returns the key that signed the token, or ErrNoKey. The token's key id only saves trying the other keys.
+// Verify returns the key that signed the token, or ErrNoKey. The token's key ID is used only to skip other keys.
 func (t Token) Verify(keys []Key) (Key, error) {
 	for _, key := range keys {
 		namesOtherKey := t.keyID != "" && key.ID != "" && key.ID != t.keyID

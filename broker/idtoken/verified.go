@@ -23,7 +23,7 @@ func (v *verifiedTokens) get(compact string) (Token, bool) {
 	return t, found
 }
 
-// put empties the cache first if it is full.
+// put adds a token to the cache. If the cache is full, it is emptied first.
 func (v *verifiedTokens) put(t Token) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

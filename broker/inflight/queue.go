@@ -24,10 +24,11 @@ type keySlots struct {
 	callers int // number of callers that hold a slot or wait for one
 }
 
-// Take takes a slot of each share, and then one of All. This order ensures that a key that has used up its share
-// waits without holding a slot of All, so it delays nobody else.
-// For each slot, wait must either send a value to the channel or give up with an error.
-// The caller must call release exactly once, even after an error.
+// Take acquires a slot in each per-key share, and then a slot in q.All. In this order, a key that has used up its share
+// waits without holding a slot in q.All, so it delays nobody else.
+//
+// For each slot, the wait callback must either send a value to the channel or give up with an error. The caller must
+// call release exactly once, even after an error.
 func (q *Queue[K]) Take(shares []Share[K], wait func(slots chan<- struct{}) error) (release func(), err error) {
 	var held []chan struct{}
 	release = func() {

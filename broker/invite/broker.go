@@ -13,9 +13,9 @@ func BrokerPin(name statement.BrokerName, b policy.Broker) statement.Hash {
 		string(b.Identity), string(b.CA), string(b.Log)))
 }
 
-// Password returns the password that the holder of a broker's join code sends to that broker, after TLS has
-// authenticated it.
+// Password returns the password that the holder of a broker's join code sends to that broker, once TLS has
+// authenticated the broker.
 func (l Line) Password() string { return fmt.Sprintf("%x", l.Derive("broker password")) }
 
-// Verifier returns the hash by which a broker recognises a password. It is not secret.
+// Verifier returns the hash by which a broker recognises a password. The hash is not secret.
 func Verifier(password string) statement.Hash { return statement.HashOf([]byte(password)) }

@@ -64,7 +64,7 @@ func (l Line) tokenKey(random []byte) ed25519.PrivateKey {
 // alone: it cannot depend on Pin, because the pinned revision lists the key. It is valid until the stewards remove it,
 // even after the join code expires.
 func (l Line) ProvisioningKey() ed25519.PrivateKey {
-	// This cannot fail; see Derive.
+	// hkdf.Key cannot fail for this key length.
 	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", ed25519.SeedSize)
 	return ed25519.NewKeyFromSeed(seed)
 }
@@ -91,8 +91,8 @@ func CheckRoles(doc *policy.Document, host statement.HostName, labels map[string
 		"after it has joined, a steward can run: pim-ssh host label %[1]s KEY=VALUE", host)
 }
 
-// SSHCommand returns the command to print once a host has joined: a login to an account that a role gives there,
-// preferably root.
+// SSHCommand returns an example ssh command to print once a host has joined. It uses an account that some role grants
+// on that host, preferably root.
 func SSHCommand(doc *policy.Document, host statement.HostName, labels map[string]string) string {
 	var accounts []statement.Account
 	for _, role := range doc.Roles {

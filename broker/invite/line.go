@@ -45,8 +45,8 @@ type Line struct {
 	Kind    Kind
 	Address string         // host:port of the broker to ask
 	Pin     statement.Hash // BrokerPin for a broker; otherwise the hash of a policy revision
-	Secret  [16]byte       // use it only through Derive
-	Expires statement.Time // only for a clear error: whoever accepts the secret enforces its expiry
+	Secret  [16]byte       // use the secret only through Derive
+	Expires statement.Time // Expires is used only to give a clear error. The expiry is enforced by whoever accepts the secret.
 }
 
 const (
@@ -81,7 +81,7 @@ func (l Line) Text() string {
 	return head + encoding.EncodeToString(append(data, sum[:checksumSize]...))
 }
 
-// String leaves out the secret, so that no log or error can show it.
+// String describes the join code without its secret, so that the secret cannot appear in logs or errors.
 func (l Line) String() string { return "the " + string(l.Kind) + " join code for " + l.Address }
 
 // IsLine reports whether an argument looks like a join code rather than a file or host name.

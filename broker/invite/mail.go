@@ -55,7 +55,7 @@ func (l Line) Open(sealed SealedMail) (mail Mail, err error) {
 	return mail, nil
 }
 
-// seal derives the nonce from the message, so two different messages never share one.
+// seal encrypts a message. The nonce is derived from the message, so two different messages never share a nonce.
 func (l Line) seal(part string, message []byte) []byte {
 	nonce := l.mac(part+" nonce", message)[:nonceSize:nonceSize]
 	return l.cipher(part).Seal(nonce, nonce, message, nil)
@@ -80,7 +80,7 @@ func (l Line) open(part string, sealed []byte) ([]byte, error) {
 
 func (l Line) cipher(part string) cipher.AEAD {
 	key := l.Derive(part + " key")
-	block, _ := aes.NewCipher(key[:]) // fails only for another key size
-	aead, _ := cipher.NewGCM(block)   // fails only for another block size
+	block, _ := aes.NewCipher(key[:]) // cannot fail, because the key size is valid
+	aead, _ := cipher.NewGCM(block)   // cannot fail with AES's block size
 	return aead
 }

@@ -5,9 +5,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RequiredOfAdmin returns the MFA that the policy requires for a message that only a steward or only an operator may
-// sign, and NoFactor for any other message. Blocks and revocations need none: they only take access away, and must not
-// wait until someone finds a security key. Package policy checks the signatures on revisions.
+// RequiredOfAdmin returns the MFA that the policy requires for a steward-only or operator-only message, and NoFactor
+// for any other message. Blocks and revocations need no MFA: they only take access away, and must not wait until
+// someone finds a security key. Package policy checks the signatures on revisions.
 func RequiredOfAdmin(doc *policy.Document, body statement.Body) policy.FactorKind {
 	var ofOperator, ofSteward bool
 	switch b := body.(type) {
@@ -31,7 +31,7 @@ func RequiredOfAdmin(doc *policy.Document, body statement.Body) policy.FactorKin
 	return policy.NoFactor
 }
 
-// CheckAdmin refuses a message of any kind whose signature lacks the MFA of RequiredOfAdmin. The caller checks that its
+// CheckAdmin refuses a message whose signature lacks the MFA that RequiredOfAdmin demands. The caller checks that the
 // signer is a steward or an operator.
 func CheckAdmin(doc *policy.Document, o statement.Opened) error {
 	return checkAdminFactor(RequiredOfAdmin(doc, o.Body), o)

@@ -31,7 +31,7 @@ func CheckMessage(required policy.FactorKind, o statement.Opened) error {
 // check calls refuse with the key's fingerprint if the signature lacks the required MFA.
 func check(required policy.FactorKind, s statement.Signer, refuse func(key string) error) error {
 	switch required {
-	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // these cannot be checked from a signature
+	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // these methods cannot be checked from a signature
 		return nil
 	case policy.SecurityKey:
 		if required.ShownBy(s) {

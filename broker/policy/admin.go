@@ -7,17 +7,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An admin role gives nothing on hosts. It makes its holder an operator or an auditor for the window of a grant.
+// An admin role gives no access to hosts. It makes its holder an operator or an auditor for the window of a grant.
 //
-// Only brokers know whether a window is open when a message arrives, because a signer can write any time into a
-// message. So brokers use Holding and Is, as does the replay of the audit log. Code that verifies a single message
-// later can only use MayBe.
+// Only brokers know whether such a grant is active when a message arrives, because a signer can write any time into a
+// message. Brokers therefore use Document.Holding and Document.Is, as does the replay of the audit log. Code that
+// verifies a single message later can only use Document.MayBe.
 
 // adminRolesVersion is the format version that added admin roles.
 const adminRolesVersion = 6
 
-// Is reports whether the user is an operator or an auditor now, either permanently or through an open window that the
-// caller has declared with Holding.
+// Is reports whether the user is an operator or an auditor now, either permanently or through an active grant that the
+// caller has declared with Document.Holding.
 func (d *Document) Is(admin statement.Admin, person statement.Person) bool {
 	hasOpenWindow := d.holder == person && slices.Contains(d.held, admin)
 	return d.isPermanent(admin, person) || (hasOpenWindow && d.MayBe(admin, person))
@@ -49,13 +49,14 @@ func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *
 	return &view
 }
 
-// AssumingWindows returns the document as if the user had an active grant for each of their admin roles, so that Is
-// agrees with MayBe.
+// AssumingWindows returns the document as if the user had an active grant for each of their admin roles. Document.Is
+// then gives the same result as Document.MayBe.
 func (d *Document) AssumingWindows(person statement.Person) *Document {
 	return d.Holding(person, statement.Operator, statement.Auditor)
 }
 
-// Holding returns a chain whose Current is Document.Holding. Call As first, because As discards this view.
+// Holding applies Document.Holding to the chain's current revision. If you also need Chain.As, call that first, because
+// it undoes Holding.
 func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain {
 	if len(admins) > 0 {
 		c.view = c.Current().Holding(person, admins...)
@@ -63,8 +64,8 @@ func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain
 	return c
 }
 
-// AdminRoleFor returns a role that the user is eligible for and that makes them one of these admins. It prefers the
-// admin that is named first, and then a role that is not for emergencies. The audit log stores the choice.
+// AdminRoleFor returns a role that the user is eligible for and that gives one of the given admin duties. It prefers
+// duties earlier in the list, and then non-emergency roles. The audit log stores the choice.
 func (d *Document) AdminRoleFor(person statement.Person, admins ...statement.Admin) (statement.RoleName, bool) {
 	for _, admin := range admins {
 		for _, name := range d.rolesMaking(admin) {
@@ -97,7 +98,7 @@ func (d *Document) findAdminRoles() map[statement.Admin][]statement.RoleName {
 	return found
 }
 
-// Admins returns the listed users for whom MayBe is true, sorted.
+// Admins returns the listed users who have an admin duty permanently or are eligible for it, sorted.
 func (d *Document) Admins(admin statement.Admin) []statement.Person {
 	people := slices.Clone(d.permanent(admin))
 	for _, name := range d.rolesMaking(admin) {
@@ -157,8 +158,8 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 	c.checkAdminEligibility(beside(path, "active"), role.Admin, nil, role.Active)
 }
 
-// checkAdminEligibility refuses what hosts and clients could not check when they verify an operator's message: they know
-// neither when it was signed, nor the signer's directory groups.
+// checkAdminEligibility refuses conditions on an admin role's eligibility that hosts and clients could not check. When
+// they verify an operator's message, they know neither when it was signed nor the signer's SSO groups.
 func (c *checker) checkAdminEligibility(path []string, admin statement.Admin, names []Name, limited []Eligibility) {
 	for _, e := range limited {
 		names = append(slices.Clip(names), e.Who)

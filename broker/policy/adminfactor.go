@@ -6,9 +6,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file holds the MFA that a policy requires of stewards and operators. It is always a security key, because that
-// is the only method that hosts and clients can verify from a signature alone. Package mfa lists the signed messages
-// other than revisions that need it.
+// This file holds the MFA that a policy requires of stewards and operators. The method is always a security key,
+// because hosts and clients can verify no other method from a signature alone. Package mfa lists which signed messages,
+// apart from revisions, need this MFA.
 
 // adminFactorVersion is the format version that added Stewards.SecondFactor and Document.OperatorSecondFactor.
 const adminFactorVersion = 6

@@ -91,8 +91,8 @@ var alertRules = map[AlertRule]struct {
 	seconds      bool // the threshold is a duration
 	ofGrant      bool // the rule is about one grant, so a role's on_alert may name it
 	offByDefault bool
-	version      int  // the policy version that added the rule; 0 means 4
-	ofRecordings bool // needs a recordings section, which implies a recent enough version
+	version      int  // the policy format version that added the rule; 0 means version 4
+	ofRecordings bool // the rule needs a recordings section, which implies a recent enough format version
 }{
 	NewNetwork:      {ofGrant: true},
 	UnusualHour:     {ofGrant: true},
@@ -125,7 +125,7 @@ func AlertRules() []AlertRule { return slices.Sorted(maps.Keys(alertRules)) }
 // HasDuration reports whether the rule's threshold is a duration.
 func (r AlertRule) HasDuration() bool { return alertRules[r].seconds }
 
-// ThresholdText writes a threshold of the rule as policy.yaml has it.
+// ThresholdText formats the rule's threshold as it is written in policy.yaml.
 func (r AlertRule) ThresholdText(threshold int) string {
 	if r.HasDuration() {
 		return duration(statement.Seconds(threshold))

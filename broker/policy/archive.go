@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Archive says where old parts of the audit log are stored. Without it, brokers delete no events.
+// Archive says where old parts of the audit log are stored. If a policy has no Archive, brokers delete no events.
 type Archive struct {
 	// At is an absolute path or s3://BUCKET/PREFIX, as seen by auditors and operators. Brokers never access it.
 	At string `json:"at"`

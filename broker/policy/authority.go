@@ -41,9 +41,9 @@ var ErrAnnounced = errors.New("its delay has not passed yet")
 // the stewards, or the policy makes the stewards' own revisions wait.
 type Announced struct {
 	Revision uint64
-	By       []CustodianName    // sorted; empty if stewards signed it
-	Stewards []statement.Person // sorted; empty if custodians signed it instead
-	Delay    statement.Seconds  // each broker and host measures it itself
+	By       []CustodianName    // the custodians who signed, sorted; empty if stewards signed
+	Stewards []statement.Person // the stewards who signed, sorted; empty if custodians signed instead
+	Delay    statement.Seconds  // each broker and host measures the delay itself
 	Next     *Document          // the revision itself; the caller must not change it
 }
 
@@ -62,7 +62,7 @@ func (a *Announced) Is(target error) bool { return target == ErrAnnounced }
 
 // announced describes a revision that has a delay. The previous revision sets the delay.
 func (by authority) announced(p statement.Proof, before, next *Document) *Announced {
-	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // Adopt has already verified and authorized it
+	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // Adopt has already verified and authorized the revision
 	signed, _ := before.Signatures(next, signers)
 	if by == byStewardsDelayed {
 		return &Announced{Revision: next.Revision, Stewards: signed.Stewards, Delay: before.Stewards.Delay, Next: next}
@@ -70,8 +70,8 @@ func (by authority) announced(p statement.Proof, before, next *Document) *Announ
 	return &Announced{Revision: next.Revision, By: signed.Custodians, Delay: before.Breakglass.Delay, Next: next}
 }
 
-// authorize returns on whose authority next may follow this document, or which signatures are missing. The first
-// revision is authorized by itself.
+// authorize checks the signatures on the next revision. It returns who authorized the revision, or an error that says
+// which signatures are missing. The first revision is checked against its own stewards.
 func (d *Document) authorize(next *Document, signers []statement.Signer) (authority, error) {
 	s, err := d.Signatures(next, signers)
 	if err != nil {
@@ -109,7 +109,7 @@ type Signatures struct {
 	Needed     int                // how many custodians are needed too; 0 when the revision does not change break-glass
 }
 
-// Complete reports whether the revision has every signature it needs. It may still wait: see Document.Delays.
+// Complete reports whether the revision has every signature it needs. A delay may still apply; see Document.Delays.
 func (s Signatures) Complete() bool {
 	return s.Threshold > 0 && len(s.Stewards) >= s.Threshold && len(s.Custodians) >= s.Needed
 }

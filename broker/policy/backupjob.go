@@ -2,15 +2,15 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// BackupJob is the name of both the user and the auditor role of the scheduled backup. Its key is used unattended, so
-// brokers let it sign nothing but requests and their ends.
+// BackupJob is the name of both the user and the auditor role of the scheduled backup. The job's key is used
+// unattended, so brokers let it only request access and end that access.
 const BackupJob = "pim-ssh-backup"
 
 // BackupCompleted is the reason with which the backup job returns its grant if every step succeeded. It is stored in the
 // audit log, so it must not change.
 const BackupCompleted = "backup-completed"
 
-// backupJobVersion is the version of documents that gave the name BackupJob its meaning.
+// backupJobVersion is the format version from which the name BackupJob has its special meaning.
 const backupJobVersion = 7
 
 // HasBackupJob reports whether the policy lists the backup job.

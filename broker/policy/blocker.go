@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A blocker is an entry of People whose keys can only block users, for an HR system or a directory hook. It is the only
-// kind of entry without an account: with listed_keys_only, its keys would log in to that account.
+// A blocker is an entry in People whose keys can only block users. It is meant for an HR system or a directory hook.
+// Unlike other entries it has no account, because listed_keys_only would let its keys log in to that account.
 
 // blockersVersion is the format version that added Blockers.
 const blockersVersion = 6
@@ -16,8 +16,8 @@ const blockersVersion = 6
 // Blocker reports whether the name is a blocker's.
 func (d *Document) Blocker(person statement.Person) bool { return slices.Contains(d.Blockers, person) }
 
-// SafeFromBlockers reports whether the user is a steward or a custodian. They must be able to recover from the theft
-// of a blocker's key.
+// SafeFromBlockers reports whether blockers are forbidden to block the user. Stewards and custodians are protected,
+// because they must be able to recover from the theft of a blocker's key.
 func (d *Document) SafeFromBlockers(person statement.Person) bool {
 	_, isCustodian := d.Custodians()[CustodianName(person)]
 	return isCustodian || slices.Contains(d.Stewards.People, person)

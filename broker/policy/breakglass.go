@@ -15,8 +15,8 @@ const BreakglassAccount statement.Account = "breakglass"
 // ConsoleMode says whether root's password works on the console of an enforcing host.
 type ConsoleMode string
 
-// The console modes. By default the password works, because the console is the last resort, and using it raises an
-// alert.
+// The console modes. By default root's password works on the console, because that is the last resort and such a login
+// raises an alert.
 const (
 	ConsoleOpens   ConsoleMode = ""
 	ConsoleRefuses ConsoleMode = "refuse"
@@ -45,7 +45,8 @@ func (n *CustodianName) UnmarshalText(b []byte) error {
 }
 
 // Breakglass is emergency access that works without any pim-ssh process. On every enforcing host, sshd itself accepts a
-// login to the account breakglass with Needed different keys of Custodians. It requires version 4.
+// login to the breakglass account if enough different custodians (Needed) present their keys. It requires format
+// version 4.
 type Breakglass struct {
 	Needed     int                             `json:"needed"`
 	Custodians map[CustodianName]statement.Key `json:"custodians"` // one key each, never also a user's key
@@ -75,7 +76,8 @@ const (
 	BreakglassDelay   statement.Seconds = 60 * 60
 )
 
-// MaxCustodians is below the 20 keys that sshd lets one client try (MaxAuthTries on an enforcing host).
+// MaxCustodians limits the number of custodians. It is below the 20 keys that sshd lets one client try (MaxAuthTries on
+// an enforcing host).
 const MaxCustodians = 16
 
 // Custodian returns the custodian who holds the key.

@@ -18,8 +18,9 @@ var (
 	ErrForeign  = errors.New("not part of this policy history")
 )
 
-// Fork proves that the stewards of one revision signed two different next ones. Brokers refuse the second one. A
-// host or a client cannot tell which came first, so it stops giving access. It matches ErrFork in errors.Is.
+// Fork proves that the stewards signed two different revisions with the same number. Brokers refuse the second
+// revision. A host or client cannot tell which came first, so it stops giving access. A Fork matches ErrFork in
+// errors.Is.
 type Fork struct {
 	Revision uint64
 	Known    statement.Proof // the revision that this chain has
@@ -69,8 +70,8 @@ func (p Placement) String() string {
 type Chain struct {
 	links  []*link   // links[i] is revision i+1; never changed in place
 	newest *Document // the last link, decoded; if nil, Current decodes it on demand
-	keys   []KeySet  // see WithKeys
-	view   *Document // see As
+	keys   []KeySet  // identity providers' keys; see WithKeys
+	view   *Document // the current revision as it applies to one signer; see Chain.As
 }
 
 // Genesis starts a chain with the first revision, which enough of its own stewards must have signed. Its hash
@@ -111,9 +112,10 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	return next, nil
 }
 
-// AdvanceOnHost is Advance for a host, which cannot know whether a revision was stopped or replaced while it waited.
-// If the host follows such a revision and is then shown what replaced it, that is a *Fork too: the host would otherwise
-// keep granting what the stewards have removed. For brokers, the same replacement merely came too late.
+// AdvanceOnHost is like Advance, but for hosts. A host cannot know whether a revision was cancelled or replaced during
+// its delay. If the host has adopted such a revision and then sees the replacement, AdvanceOnHost returns a *Fork,
+// because the host would otherwise keep granting access that the stewards have removed. For brokers, the same
+// replacement merely came too late.
 func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
 	var late *lateReplacement
@@ -123,8 +125,7 @@ func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	return next, err
 }
 
-// lateReplacement is the error for a revision that would have replaced or stopped a known one, had it arrived during
-// that one's delay.
+// lateReplacement is the error for a revision that arrived too late to replace or cancel a delayed revision.
 type lateReplacement struct {
 	error
 	fork *Fork
@@ -132,9 +133,9 @@ type lateReplacement struct {
 
 func (l *lateReplacement) Unwrap() error { return l.error }
 
-// CatchUp is Advance for a caller that cannot tell how long a revision has existed, when an authenticated broker
-// reports that it is in effect. It trusts the broker that the stewards' delay is over, but never that the custodians'
-// is.
+// CatchUp is like Advance, but for a revision that an authenticated broker reports to be in effect, when the caller
+// cannot tell how old the revision is. It takes the broker's word that the delay is over if stewards signed, but never
+// if custodians signed.
 func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
 	var waiting *Announced
@@ -161,7 +162,7 @@ func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	return c.with(doc, p, by), nil
 }
 
-// follows returns on whose authority doc is the next revision, or why it is not.
+// follows checks that doc is a valid next revision of the chain, and returns who authorized it.
 func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Proof) (authority, error) {
 	newest := uint64(len(c.links))
 	switch {
@@ -193,10 +194,10 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	return unsigned, known.conflict(by, p, doc.Revision == newest)
 }
 
-// conflict returns the error for another validly signed revision with this link's number. It is a fork only if stewards
-// signed both to take effect immediately. Otherwise the revision that took effect first remains. So a revision that was
-// stopped or replaced during its delay is harmless, and so are lost stewards' keys that turn up after custodians
-// replaced them.
+// conflict returns the error for a second validly signed revision with this link's number. The conflict is a fork only
+// if stewards signed both revisions to take effect immediately. Otherwise the revision that took effect first remains.
+// A revision that was cancelled or replaced during its delay is therefore harmless. So is a lost steward key that turns
+// up after custodians have replaced it.
 func (l *link) conflict(by authority, other statement.Proof, isNewest bool) error {
 	fork := &Fork{Revision: l.document().Revision, Known: l.proof(), Other: other}
 	taken := fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
@@ -206,7 +207,8 @@ func (l *link) conflict(by authority, other statement.Proof, isNewest bool) erro
 	case l.by == byStewardsDelayed && by == byStewards:
 		return &lateReplacement{taken, fork}
 	case l.by == byStewardsDelayed && by == byOneSteward && isNewest:
-		// Stewards do not build on a revision that was stopped, so a stop matters only until there is a later revision.
+		// Stewards do not build on a cancelled revision, so a late cancellation matters only while that revision is the
+		// newest.
 		return &lateReplacement{taken, fork}
 	case l.document().Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)
@@ -252,8 +254,8 @@ func (c Chain) At(revision uint64) (*Document, bool) {
 	return c.Until(revision).Current(), true
 }
 
-// Until returns the chain as it was when revision was the newest: all of it if there is no later one, the zero Chain
-// for 0.
+// Until returns the chain up to and including the given revision. It returns the whole chain if there is no later
+// revision, and the zero Chain for revision 0.
 func (c Chain) Until(revision uint64) Chain {
 	if revision < uint64(len(c.links)) {
 		return Chain{links: c.links[:revision], keys: c.keys}
@@ -281,7 +283,8 @@ func (c Chain) Place(ref statement.PolicyRef) Placement {
 	return Foreign
 }
 
-// LastOwner returns who holds a key or passkey in the newest revision that lists it, and that revision; 0 if none does.
+// LastOwner finds the newest revision that lists a key or passkey, and returns the key's owner and the revision number.
+// The number is 0 if no revision lists the key.
 func (c Chain) LastOwner(key statement.Key) (statement.Person, uint64) {
 	for doc := range c.Versions(1, TopicKey(key)) {
 		if owner, listed := doc.KeyOrPasskeyOwner(key); listed {

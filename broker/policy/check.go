@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MaxWindow is the longest window, and the longest a request may wait, in seconds: seven days.
+// MaxWindow (seven days) is the longest that a grant may last, and the longest that a request may wait for approval.
 const MaxWindow statement.Seconds = 7 * 24 * 3600
 
 // nameGrammar is compiled on first use, because every run of a command initialises this package.
@@ -36,7 +36,7 @@ func (d *Document) Check() error {
 	return c.err()
 }
 
-// CheckRules is Check without revision, previous and expires, which Chain.Next fills in.
+// CheckRules is like Check, but skips the Revision, Previous and Expires fields, which Chain.Next fills in.
 func (d *Document) CheckRules() error {
 	c := newChecker(d)
 	c.checkRules()
@@ -70,8 +70,8 @@ func (c *checker) report(path []string, format string, args ...any) {
 	c.problems = append(c.problems, Problem{Path: path, Msg: fmt.Sprintf(format, args...)})
 }
 
-// checkVersion reports a feature at path if the document's format version is older than since. Calls to it are the only
-// list of what each version added, and MinVersion is derived from them.
+// checkVersion reports a problem at path if the document's format version is older than the given version. The calls to
+// checkVersion are the only list of what each version added, and MinVersion is derived from them.
 func (c *checker) checkVersion(path []string, since int) {
 	c.minVersion = max(c.minVersion, since)
 	if since > OldestVersion && c.doc.V < since {
@@ -156,7 +156,7 @@ func (c *checker) checkPeople() {
 		c.checkPasskeys(path, entry.Passkeys, string(person), owners)
 
 		if c.doc.Blocker(person) {
-			continue // checkBlockers refuses an account and subjects
+			continue // checkBlockers ensures that a blocker has no account or SSO subjects
 		}
 		c.checkOwnAccount(path, entry.Account, grantOnly)
 		c.checkSubjects(path, person, entry)
@@ -206,7 +206,8 @@ func (c *checker) checkAccountName(path []string, account statement.Account) {
 	}
 }
 
-// accountsOfRoles maps each account that a role gives, on any host and in lower case, to the first such role.
+// accountsOfRoles maps each account that a role grants on any host to the first such role by name. The keys are in
+// lower case.
 func (d *Document) accountsOfRoles() map[statement.Account]statement.RoleName {
 	grantOnly := map[statement.Account]statement.RoleName{}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(d.Roles))) {
@@ -283,8 +284,8 @@ func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	}
 }
 
-// checkNames checks that a list of groups and users is sorted and has no duplicates. It reports whether every name
-// passes check.
+// checkNames checks that a list of groups and users is sorted and has no duplicates. It reports whether the callback
+// accepts every name.
 func (c *checker) checkNames(path []string, names []Name, check func([]string, Name) bool) bool {
 	checkSet(c, path, names)
 	allValid := true

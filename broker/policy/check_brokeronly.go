@@ -51,7 +51,7 @@ func (c *checker) checkHours(path []string, role Role) {
 	}
 }
 
-// zone is compiled on first use, like nameGrammar.
+// zone matches a time zone name. It is compiled on first use to keep startup fast.
 var zone = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_+-]{0,31}(/[A-Za-z0-9_+-]{1,32}){0,2}$`)
 })

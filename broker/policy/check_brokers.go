@@ -37,7 +37,7 @@ func (c *checker) checkBrokers() {
 }
 
 // checkBrokerKey checks that a broker's key has only one purpose, and is not shared with another broker or a user. The
-// path is brokers, the broker's name, and the purpose.
+// path has the form brokers.NAME.PURPOSE.
 func (c *checker) checkBrokerKey(path []string, key statement.Key) {
 	if _, err := statement.ParseKey(string(key)); err != nil {
 		c.report(path, "%v", err)

@@ -21,7 +21,7 @@ func (c *checker) checkEligible(path []string, role Role) {
 	c.checkEligibility(path, role.Dated, true)
 }
 
-// checkEligibility checks dated or active eligibilities: each needs a known name and a time span that is not empty.
+// checkEligibility checks a role's Dated or Active list. Each entry needs a known name and a non-empty time span.
 func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, dated bool) {
 	if len(eligibilities) > maxEligibilities {
 		c.report(path, "has %d items with dates or hosts, but the limit is %d: use groups", len(eligibilities), maxEligibilities)

@@ -90,7 +90,8 @@ func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 // checkIssuerClaims checks the settings that map an identity provider's tokens to users.
 func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	if issuer.Client == "" {
-		// Clear the fields that are allowed without a client, in this copy, to see whether any other is set.
+		// In this copy of the issuer, clear the fields that are allowed without a client. Any field that is still set
+		// is then an error.
 		issuer.URL = ""
 		issuer.KeysURL = ""
 		issuer.Keys = nil

@@ -27,8 +27,8 @@ func (c *checker) checkApprover(path []string, name Name) bool {
 	return c.checkName(path, name)
 }
 
-// checkTrusts refuses a role that a compromised identity provider could obtain alone, unless the role lists that
-// provider under trusts.
+// checkTrusts refuses a role that a compromised identity provider could obtain alone, unless the role's "trusts"
+// setting lists that provider.
 func (c *checker) checkTrusts(path []string, role Role) {
 	checkSet(c, path, role.Trusts)
 	for _, issuer := range role.Trusts {

@@ -12,9 +12,9 @@ import (
 // This file refuses settings that nobody could satisfy, or that have no effect. These checks are not needed for
 // security: such a policy could lock users out, but would give nobody extra access.
 
-// checkReachable reports each requester who could never get enough approvals. It first fills the quorum from all
-// approvers, and then tries again without each user who got a slot. No other requester needs a test, because leaving
-// them out does not affect that assignment.
+// checkReachable reports each requester who could never get enough approvals. It first picks a set of approvers that
+// satisfies the quorum. It then tries again without each picked user, who could not approve their own request. Other
+// requesters need no test, because the first set works for them.
 func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	at := below(path, "count")
 	with := ""
@@ -48,8 +48,8 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	}
 }
 
-// candidates returns a subset of the approvers that fills the quorum as well as all of them would, even if one is left
-// out as the requester.
+// candidates returns a subset of the approvers that is enough to test the quorum. The subset satisfies the quorum
+// whenever the full set does, even if one approver is excluded for being the requester.
 func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []statement.Person {
 	var all []statement.Person
 	for _, part := range parts {
@@ -59,13 +59,13 @@ func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []s
 	return slices.Compact(all)
 }
 
-// mayRequest reports whether the user may request the role subject to approval. It ignores Active, which needs no
-// approval.
+// mayRequest reports whether the user may request the role subject to approval. It ignores the role's Active list,
+// whose members need no approval.
 func (d *Document) mayRequest(person statement.Person, role Role) bool {
 	return d.includes(role.Eligible, person) || len(d.eligibilitiesOf(role.Dated, person)) > 0
 }
 
-// holders returns the people who have a slot, sorted.
+// holders returns the users who are assigned to one of the quorum's required approvals, sorted.
 func (m *matching) holders() []statement.Person {
 	var holders []statement.Person
 	for _, person := range m.taken {
@@ -183,7 +183,7 @@ func (c *checker) checkAdminFactors() {
 	}
 }
 
-// checkAdminFactor checks one setting, and reports whether it requires a security key.
+// checkAdminFactor validates the MFA setting of stewards or operators, and reports whether it requires a security key.
 func (c *checker) checkAdminFactor(path []string, factor FactorKind) bool {
 	if factor == NoFactor {
 		return false

@@ -9,8 +9,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Command is a command of a sudo rule: All, or an absolute path and its exact arguments, separated by single spaces. A
-// command without arguments allows none. There are no wildcards, variables, quotes or escapes.
+// Command is a command in a sudo rule. It is either All, or an absolute path and its exact arguments, separated by
+// single spaces. A command listed without arguments may only be run without arguments. There are no wildcards,
+// variables, quotes or escapes.
 type Command string
 
 // All is every command.
@@ -95,7 +96,7 @@ func checkArgument(word string) error {
 	return nil
 }
 
-// isSeparator splits an argument where a path may begin: -o=../x, host:../x.
+// isSeparator reports whether a path may begin after this character in an argument, as in -o=../x or host:../x.
 func isSeparator(r rune) bool { return strings.ContainsRune("/:=,@", r) }
 
 func firstOutside(word, alphabet string) (rune, bool) {

@@ -34,7 +34,7 @@ func (k FactorKind) ShownBy(s statement.Signer) bool {
 		return touched
 	case SecurityKey:
 		return touched && s.Verified
-	case TOTP, SignInFactor: // a signature cannot show these
+	case TOTP, SignInFactor: // a signature cannot prove these MFA methods
 	}
 	return false
 }
@@ -56,12 +56,12 @@ func (d *Document) RequestFactor(r statement.Request) FactorKind {
 	return d.Roles[r.Role].Factors.Ask
 }
 
-// NeedsTouch reports whether the role is granted without approval, but only for a security key's signature.
+// NeedsTouch reports whether the role needs no approval, but requires requests to be signed with a security key.
 func (r Role) NeedsTouch() bool {
 	return r.NeedsNoApproval() && !r.PlainKey && r.Factors.Ask != SignInFactor
 }
 
-// Budget limits how long one user can have a role: Time within the last Per.
+// Budget limits how long one user can hold a role: at most Time in any rolling period of length Per.
 type Budget struct {
 	Time statement.Seconds `json:"time"`
 	Per  statement.Seconds `json:"per"`

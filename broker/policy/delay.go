@@ -9,14 +9,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// With Stewards.Delay, a revision that stewards signed waits, unless it gives nobody more access. This file decides
-// which revisions those are. It lists what may shrink, and requires everything else to be unchanged, so a change to a
-// field that is added later waits too.
+// If Stewards.Delay is set, a revision that stewards signed is delayed, unless it gives nobody more access. This file
+// decides which revisions are exempt. It lists what may shrink and requires everything else to be unchanged, so changes
+// to any future field are delayed by default.
 
 // delayVersion is the format version that added Stewards.Delay and Document.Stops.
 const delayVersion = 6
 
-// Delays reports whether this document makes the next revision wait if only stewards sign it.
+// Delays reports whether the next revision would be delayed if only stewards signed it.
 func (d *Document) Delays(next *Document) bool {
 	return d.Stewards.Delay != 0 && !d.onlyRemoves(next)
 }
@@ -29,7 +29,7 @@ func (d *Document) Delays(next *Document) bool {
 // any other condition, makes a grant easier to get. Removing an SSO subject would turn one user into two who can
 // approve each other.
 func (d *Document) onlyRemoves(next *Document) bool {
-	// rest is next without the changes that are permitted, so it must equal this document.
+	// Undo the permitted changes in a copy of the next revision. The copy must then equal this document.
 	rest := next.rules()
 	rest.People = d.People
 	rest.Groups = d.Groups
@@ -42,8 +42,8 @@ func (d *Document) onlyRemoves(next *Document) bool {
 	rest.Name = d.Name
 
 	for key := range next.Pins {
-		// A pin confirms what a key has signed (pins.go). If the key can no longer sign for an operator, that makes host
-		// enrolments and removals valid that were in doubt.
+		// Pinning a key's signatures (see pins.go) is more than a removal if the key can no longer sign for an
+		// operator. The pins would make doubtful host enrolments and removals valid.
 		if !d.AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true}) {
 			return false
 		}
@@ -88,8 +88,8 @@ func (d *Document) opensDirectoryAccounts() bool {
 	return false
 }
 
-// onlyRemoves reports whether next is this role with fewer users who may request, approve or review it, or with
-// eligibility that ends earlier.
+// onlyRemoves reports whether the role's next version only removes requesters, approvers or reviewers, or shortens
+// their eligibility.
 func (r Role) onlyRemoves(next Role) bool {
 	requesters := slices.Clone(r.Dated)
 	for _, name := range r.Eligible {
@@ -115,8 +115,8 @@ func (r Role) onlyRemoves(next Role) bool {
 	return shrunk && isSame(r.withApproversOf(next), next)
 }
 
-// withApproversOf returns r without the approvers that appear nowhere in other's quorum. The required counts stay the
-// same.
+// withApproversOf returns a copy of r that keeps only the approvers who are also in the other role's quorum. The
+// required counts stay the same.
 func (r Role) withApproversOf(other Role) Role {
 	kept := slices.Clone(other.Approvals.From)
 	for _, part := range other.And {
@@ -152,7 +152,8 @@ func (d *Document) rules() Document {
 	return rules
 }
 
-// shrinks reports whether after has no new keys, and within accepts the old and new value of each remaining key.
+// shrinks reports whether the second map adds no keys to the first, and the callback accepts the old and new value of
+// each remaining key.
 func shrinks[K comparable, V any](before, after map[K]V, within func(before, after V) bool) bool {
 	for key, value := range after {
 		if old, had := before[key]; !had || !within(old, value) {
@@ -162,7 +163,8 @@ func shrinks[K comparable, V any](before, after map[K]V, within func(before, aft
 	return true
 }
 
-// covers reports whether each item of after is within some item of before.
+// covers reports whether each item in the second list is contained in some item of the first, according to the
+// callback.
 func covers[T any](before, after []T, within func(before, after T) bool) bool {
 	for _, item := range after {
 		if !slices.ContainsFunc(before, func(old T) bool { return within(old, item) }) {
@@ -172,7 +174,7 @@ func covers[T any](before, after []T, within func(before, after T) bool) bool {
 	return true
 }
 
-// isSubset reports whether before has every member of after. Both are sorted.
+// isSubset reports whether the second list is a subset of the first. Both must be sorted.
 func isSubset[T ~string](before, after []T) bool {
 	for _, member := range after {
 		if _, had := slices.BinarySearch(before, member); !had {

@@ -9,14 +9,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A delta describes the payload of a revision by its differences from an earlier one, its base. It is deltaMark, the
-// revision number, and steps. A step adds some new bytes, and then copies a range of the base. Nothing about a delta
-// is trusted: signatures are checked on the payload that it produces.
+// A delta encodes a revision's payload as its differences from an earlier revision, called the base. It consists of
+// deltaMark, the revision number, and a list of steps. Each step adds some new bytes, and then copies a range of the
+// base. A delta need not be trusted, because signatures are checked on the payload that it produces.
 
 const (
-	deltaMark  = 0  // a whole payload starts with '{'
+	deltaMark  = 0  // first byte of a delta; a full payload starts with '{'
 	deltaBlock = 32 // the shortest match that is copied from the base
-	deltaRadix = 32 // see baseOf
+	deltaRadix = 32 // every 32nd revision uses an older base; see baseOf
 )
 
 var errDelta = errors.New("a packed policy revision is malformed, or belongs to another policy history")

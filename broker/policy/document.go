@@ -16,16 +16,16 @@ type Document struct {
 	Revision uint64         `json:"revision"` // 1, 2, 3 …
 	// Previous is the hash of the previous revision as 64 hex digits, or "" in the first revision.
 	Previous  string                           `json:"previous"`
-	Expires   statement.Time                   `json:"expires"` // after this, only break-glass sessions can start
+	Expires   statement.Time                   `json:"expires"` // after this time, only break-glass sessions can start
 	People    map[statement.Person]PersonEntry `json:"people"`
 	Groups    map[GroupName][]statement.Person `json:"groups"`
 	Stewards  Stewards                         `json:"stewards"`
-	Operators []statement.Person               `json:"operators"` // may enrol and remove hosts, and revoke
+	Operators []statement.Person               `json:"operators"` // may enrol and remove hosts, and revoke grants
 	Auditors  []statement.Person               `json:"auditors"`  // may read everything
 	Brokers   map[statement.BrokerName]Broker  `json:"brokers"`
 	Roles     map[statement.RoleName]Role      `json:"roles"`
 
-	// From version 4 on. Zero fields are left out.
+	// The following fields need format version 4, and are omitted when zero.
 	Console    ConsoleMode                `json:"console,omitzero"`
 	Breakglass *Breakglass                `json:"breakglass,omitzero"`
 	Alerts     map[AlertRule]AlertSetting `json:"alerts,omitempty"`
@@ -33,40 +33,43 @@ type Document struct {
 	// Pins exists from version 5. `policy sign` fills it in, and it does not appear in policy.yaml. See pins.go.
 	Pins map[statement.Key][]Pin `json:"pins,omitempty"`
 
-	// From version 5 on.
+	// The following fields need format version 5.
 	Issuers       map[statement.IssuerName]Issuer `json:"issuers,omitempty"`
 	Machines      map[statement.Person]Machine    `json:"machines,omitempty"`
 	AuditorGroups []Name                          `json:"auditor_groups,omitempty"` // SSO groups
 	Pools         map[statement.PoolName]Pool     `json:"pools,omitempty"`
 
-	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // from version 5 on
-	Recordings     *Recordings     `json:"recordings,omitzero"`       // from version 5 on
-	Page           Page            `json:"page,omitzero"`             // from version 5 on
-	Archive        *Archive        `json:"archive,omitzero"`          // from version 5 on
-	DailyBudget    DailyBudget     `json:"daily_budget,omitzero"`     // from version 5 on
+	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // needs format version 5
+	Recordings     *Recordings     `json:"recordings,omitzero"`       // needs format version 5
+	Page           Page            `json:"page,omitzero"`             // needs format version 5
+	Archive        *Archive        `json:"archive,omitzero"`          // needs format version 5
+	DailyBudget    DailyBudget     `json:"daily_budget,omitzero"`     // needs format version 5
 
-	HostLabels []HostLabels `json:"host_labels,omitempty"` // from version 6 on; see LabelsOf
+	HostLabels []HostLabels `json:"host_labels,omitempty"` // needs format version 6; see LabelsOf
 
-	HostAddresses map[statement.HostName][]string `json:"host_addresses,omitempty"` // from version 7 on; see AddressesOf
+	// HostAddresses needs format version 7; see AddressesOf.
+	HostAddresses map[statement.HostName][]string `json:"host_addresses,omitempty"`
 
-	// From version 6 on: the hash of the waiting revision that this one stops. policy.yaml has no key for it: see stop.go.
+	// Stops is the hash of the delayed revision that this revision cancels. It needs format version 6, and does not
+	// appear in policy.yaml. See stop.go.
 	Stops string `json:"stops,omitzero"`
 
-	OperatorSecondFactor FactorKind `json:"operator_second_factor,omitzero"` // from version 6 on; see adminfactor.go
+	// OperatorSecondFactor is the MFA that operators must use. It needs format version 6; see adminfactor.go.
+	OperatorSecondFactor FactorKind `json:"operator_second_factor,omitzero"`
 
-	Blockers []statement.Person `json:"blockers,omitempty"` // from version 6 on; see blocker.go
+	Blockers []statement.Person `json:"blockers,omitempty"` // needs format version 6; see blocker.go
 
-	Name string `json:"name,omitzero"` // the deployment's name; from version 6 on; see description.go
+	Name string `json:"name,omitzero"` // the deployment's display name; needs format version 6
 
 	owners   map[statement.Key]statement.Person     // who holds each key; nil unless the document was parsed
-	subjects map[issuerSubject]statement.Person     // index for SubjectOwner; set whenever owners is
+	subjects map[issuerSubject]statement.Person     // index for SubjectOwner; built together with d.owners
 	accounts map[statement.Account]statement.Person // index for AccountOwner; "" marks a role's account
-	signIn   *SignIn                                // see As
-	holder   statement.Person                       // see Holding
-	held     []statement.Admin                      // the admin duties for which holder has a grant
+	signIn   *SignIn                                // the SSO login passed to Document.As
+	holder   statement.Person                       // the user passed to Document.Holding
+	held     []statement.Admin                      // the admin duties passed to Document.Holding
 
-	labels     map[statement.HostName]map[string]string // index for ListedLabels; set whenever owners is
-	adminRoles map[statement.Admin][]statement.RoleName // index for rolesMaking; set whenever owners is
+	labels     map[statement.HostName]map[string]string // index for ListedLabels; built together with d.owners
+	adminRoles map[statement.Admin][]statement.RoleName // index for rolesMaking; built together with d.owners
 }
 
 // Version is the newest format version, and OldestVersion the oldest that a release signed. The rules for an
@@ -78,28 +81,30 @@ const (
 
 // PersonEntry is what the policy lists for one user. Released names say Person and People for users.
 type PersonEntry struct {
-	Keys    []statement.Key   `json:"keys"`             // each signs for the user; at least one
+	Keys    []statement.Key   `json:"keys"`             // the user's signing keys; at least one
 	Account statement.Account `json:"account,omitzero"` // the user's own login on every host; "" for a blocker
-	// from version 5 on: the user's subject at each identity provider, or "" if they have no account there
+	// Subjects holds the user's subject at each identity provider, or "" if they have no account there. It needs format
+	// version 5.
 	Subjects map[statement.IssuerName]string `json:"subjects,omitempty"`
 	// Passkeys (from version 5) work only at the mobile approval server, and can sign only decisions, ends of grants
 	// and API sessions.
 	Passkeys []statement.Key `json:"passkeys,omitempty"`
 }
 
-// Stewards may sign the next revision: Threshold distinct users of People, however many keys each has.
+// Stewards lists who may sign the next revision. Threshold counts distinct users, however many keys each has.
 type Stewards struct {
 	Threshold int                `json:"threshold"`
 	People    []statement.Person `json:"people"`
 
-	SecondFactor FactorKind        `json:"second_factor,omitzero"` // from version 6 on; see RevisionFactor
-	Delay        statement.Seconds `json:"delay,omitzero"`         // from version 6 on: how long the next revision waits; see delay.go
+	SecondFactor FactorKind `json:"second_factor,omitzero"` // needs format version 6; see RevisionFactor
+	// Delay is how long the next revision waits before it takes effect. It needs format version 6; see delay.go.
+	Delay statement.Seconds `json:"delay,omitzero"`
 }
 
 // Broker is one member of the cluster.
 type Broker struct {
 	Address  string        `json:"address"`  // host:port that users, hosts and brokers dial
-	Identity statement.Key `json:"identity"` // ssh-ed25519: its key for TLS and signed messages
-	CA       statement.Key `json:"ca"`       // signs certificates, never a security key
+	Identity statement.Key `json:"identity"` // the broker's ssh-ed25519 key for TLS and signed messages
+	CA       statement.Key `json:"ca"`       // signs SSH certificates; must not be a security key
 	Log      statement.Key `json:"log"`      // ssh-ed25519: signs checkpoints of the audit log and nothing else
 }

@@ -3,7 +3,7 @@ package policy
 import "pim-ssh/broker/statement"
 
 // dottedNamesVersion is the first format version that allows dots in the names of users, workload identities and
-// custodians. Only definitions are checked, because every other use of a name must refer to one.
+// custodians. A name is checked only where it is defined, because every other use must refer to a defined name.
 const dottedNamesVersion = 6
 
 func (c *checker) checkDottedName(path []string, name statement.Person) {

@@ -41,8 +41,8 @@ func (d *Document) Size() int {
 	return len(payload) + filledIn
 }
 
-// Next returns the document as the next revision of this chain: with its number, the current hash as previous, the
-// expiry, and the chain's version or the later one that the document needs. It is not yet drafted, checked or signed.
+// Next prepares a document as the chain's next revision. It sets Revision, Previous and Expires. It keeps the chain's
+// format version, unless the document needs a newer one. The result is not yet drafted, checked or signed.
 func (c Chain) Next(doc Document, expires statement.Time) Document {
 	if len(c.links) > 0 {
 		doc.V = c.Current().V
@@ -61,7 +61,8 @@ func (c Chain) Next(doc Document, expires statement.Time) Document {
 	return doc
 }
 
-// Stop returns the revision that stops the waiting one with this hash. It is the same whichever steward signs it.
+// Stop returns a revision that cancels the delayed revision with the given hash. The result is the same whichever
+// steward signs it.
 func (c Chain) Stop(waiting statement.Hash) Document {
 	stop := c.Next(*c.Current(), c.Current().Expires)
 	stop.Pins = nil

@@ -23,7 +23,8 @@ func (e Eligibility) Covers(name statement.HostName, labels map[string]string, n
 	return isCurrent && (e.Hosts == nil || e.Hosts.Selects(name, labels))
 }
 
-// String returns "erin from 2026-12-01T00:00:00Z on the hosts db1". The text is unique in a list.
+// String returns text such as "erin from 2026-12-01T00:00:00Z on the hosts db1". No two eligibilities in a list have
+// the same text.
 func (e Eligibility) String() string {
 	text := string(e.Who)
 	if e.From != 0 {
@@ -38,7 +39,7 @@ func (e Eligibility) String() string {
 	return text
 }
 
-// EligibilityOf returns the eligibilities of Eligible, Dated and Active that include the user, in that order.
+// EligibilityOf returns the user's entries in the role's Eligible, Dated and Active lists, in that order.
 func (d *Document) EligibilityOf(person statement.Person, name statement.RoleName) []Eligibility {
 	role := d.Roles[name]
 	var eligibilities []Eligibility
@@ -49,7 +50,7 @@ func (d *Document) EligibilityOf(person statement.Person, name statement.RoleNam
 	return append(eligibilities, d.ActiveEligibilityOf(person, name)...)
 }
 
-// ActiveEligibilityOf returns the eligibilities of Active that include the user.
+// ActiveEligibilityOf returns the user's entries in the role's Active list, which need no approval.
 func (d *Document) ActiveEligibilityOf(person statement.Person, name statement.RoleName) []Eligibility {
 	return d.eligibilitiesOf(d.Roles[name].Active, person)
 }
@@ -66,13 +67,14 @@ func (d *Document) Preapproved(r statement.Request) bool {
 	return d.ActiveFor(r.Person, r.Role, r.Hosts, r.EarliestStart())
 }
 
-// ActiveEverywhere reports whether an eligibility of Active covers the user on every host of the role at a time.
+// ActiveEverywhere reports whether the role's Active list preapproves the user for all of the role's hosts at the given
+// time.
 func (d *Document) ActiveEverywhere(person statement.Person, name statement.RoleName, from statement.Time) bool {
 	return slices.ContainsFunc(d.ActiveEligibilityOf(person, name),
 		func(e Eligibility) bool { return e.Hosts == nil && e.Covers("", nil, from) })
 }
 
-// ActiveFor reports whether eligibilities of Active cover the user on every one of the hosts at a time.
+// ActiveFor reports whether the role's Active list preapproves the user for all the given hosts at the given time.
 func (d *Document) ActiveFor(person statement.Person, name statement.RoleName, hosts []statement.HostName,
 	from statement.Time) bool {
 	eligibilities := d.ActiveEligibilityOf(person, name)

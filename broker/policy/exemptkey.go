@@ -61,8 +61,8 @@ func ParseExemptKey(account, key, command, from string, anyCommand bool) (Exempt
 	return ExemptKey{name, public, command, from, anyCommand}, nil
 }
 
-// parseJobKey also accepts keys that a policy refuses, such as RSA of 2048 bits. The job already uses its
-// key, and only sshd verifies signatures by it.
+// parseJobKey parses an exempt program's public key. It also accepts keys that a policy refuses, such as 2048-bit RSA,
+// because the program already uses its key and only sshd verifies the signatures.
 func parseJobKey(line string) (statement.Key, error) {
 	words := strings.Fields(line)
 	key := statement.Key(strings.Join(words[:min(2, len(words))], " "))
@@ -74,7 +74,8 @@ func parseJobKey(line string) (statement.Key, error) {
 	return statement.ParseKey(string(key))
 }
 
-// AuthorizedKey returns the key's line for sshd, without a line end. restrict forbids a terminal and all forwarding.
+// AuthorizedKey returns the key's authorized_keys line, without a newline. The "restrict" option forbids a terminal and
+// all forwarding.
 func (k ExemptKey) AuthorizedKey() string {
 	options := `restrict,command="` + strings.ReplaceAll(k.Command, `"`, `\"`) + `"`
 	if k.AnyCommand {

@@ -8,14 +8,14 @@ import (
 
 // Exposure says what a compromised identity provider could do to a role, besides locking its users out.
 type Exposure struct {
-	Asks     bool `json:"asks"`     // request it as a member of its SSO groups, or as its workload identities
-	Approves bool `json:"approves"` // give some or all of the approvals that a request needs
-	Opens    bool `json:"opens"`    // obtain a grant without anyone's help
+	Asks     bool `json:"asks"`     // could request the role as an SSO group member or a workload identity
+	Approves bool `json:"approves"` // could give some or all of the approvals that a request needs
+	Opens    bool `json:"opens"`    // could obtain a grant without anyone's help
 }
 
-// Exposure returns the identity providers that a role depends on, and what the names in the role allow each of them.
-// Check uses it to decide which roles need trusts, so its results must never change. It ignores dates, hosts, the
-// lifetime of tokens and keys that identity providers share; package exposure takes those into account.
+// Exposure returns the identity providers that a role depends on, and what each could do if compromised. Check uses it
+// to decide which roles need the "trusts" setting, so its results must never change. It ignores dates, hosts, token
+// lifetimes, and keys shared between providers; package exposure takes those into account.
 func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Exposure {
 	role := d.Roles[name]
 	all := map[statement.IssuerName]Exposure{}

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// AddressesOf returns a host's SSH addresses: those in the policy if it lists the host, and otherwise enrolled, which
-// are the addresses in the host's token.
+// AddressesOf returns a host's SSH addresses from the policy. If the policy does not list the host, it returns the
+// given addresses, which come from the host's enrolment token.
 func (d *Document) AddressesOf(name statement.HostName, enrolled []string) []string {
 	if addresses, isListed := d.HostAddresses[name]; isListed {
 		return addresses

@@ -19,8 +19,9 @@ type HostLabels struct {
 	Labels map[string]string    `json:"labels"`
 }
 
-// LabelsOf returns the labels that a host has under this revision, which the caller must not change. pool and enrolled
-// are the pool and the labels in the host's token. Brokers, hosts, clients and readers of the audit log all use it.
+// LabelsOf returns a host's labels under this revision. The caller must not modify the result. The last two arguments
+// are the pool and labels from the host's enrolment token. Brokers, hosts, clients and readers of the audit log all use
+// this method.
 func (d *Document) LabelsOf(name statement.HostName, pool statement.PoolName, enrolled map[string]string) map[string]string {
 	if pool != "" {
 		return d.Pools[pool].Labels

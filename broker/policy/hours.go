@@ -14,7 +14,7 @@ type Hours struct {
 	Weekly []Span `json:"weekly"` // sorted
 }
 
-// Holds reports whether a time is within the hours. The caller converts it to the zone.
+// Holds reports whether a time is within the allowed hours. The caller must first convert the time to h.Zone.
 func (h Hours) Holds(clock time.Time) bool {
 	minute := (int(clock.Weekday())+6)%7*day + clock.Hour()*60 + clock.Minute() // since Monday 00:00
 	return slices.ContainsFunc(h.Weekly, func(s Span) bool { return s.From <= minute && minute < s.Until })
@@ -59,7 +59,8 @@ func (s Span) String() string {
 
 func (s Span) nextDay() Span { return Span{s.From + day, s.Until + day} }
 
-// through formats a span that repeats daily from s to last, such as "mon-fri 08:00-18:00".
+// through formats a span that repeats on consecutive days, such as "mon-fri 08:00-18:00". The argument is the final
+// day's span.
 func (s Span) through(last Span) string {
 	if s == last {
 		return s.String()

@@ -7,27 +7,28 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Issuer is an identity provider (OIDC) whose tokens the policy accepts. One without Client is only for workload
-// identities, and has none of the fields after Client. Claims are named by their paths, as in package idtoken.
+// Issuer is an identity provider (OIDC) whose tokens the policy accepts. If Client is empty, the provider is only for
+// workload identities, and all later fields are empty too. Claims are named by their paths, as in package idtoken.
 type Issuer struct {
-	URL     string        `json:"url"`               // must equal the iss claim of its tokens
-	KeysURL string        `json:"keys_url,omitzero"` // where each verifier fetches its keys
-	Keys    []idtoken.Key `json:"keys,omitempty"`    // instead of KeysURL
+	URL     string        `json:"url"`               // must equal the iss claim in the provider's tokens
+	KeysURL string        `json:"keys_url,omitzero"` // where each verifier fetches the provider's keys
+	Keys    []idtoken.Key `json:"keys,omitempty"`    // inline keys, as an alternative to KeysURL
 	CA      string        `json:"ca,omitzero"`       // PEM roots to trust instead of the system's
 
-	Client string `json:"client,omitzero"` // the only audience of users' tokens
-	// ClientSecret is for providers that require one even from desktop programs. It is as public as the policy.
+	Client string `json:"client,omitzero"` // the OIDC client ID, which is the audience of users' tokens
+	// ClientSecret is for providers that require a secret even from desktop programs. Anyone who can read the policy
+	// can see it.
 	ClientSecret string            `json:"client_secret,omitzero"`
 	Scopes       []string          `json:"scopes,omitempty"` // what pim-ssh login requests besides openid
 	Subject      string            `json:"subject,omitzero"` // the claim with the user's permanent ID
-	Name         string            `json:"name,omitzero"`    // the claim with their user name
-	Account      string            `json:"account,omitzero"` // the claim with their login on hosts; "": they have none
-	Groups       string            `json:"groups,omitzero"`  // the claim with their groups
+	Name         string            `json:"name,omitzero"`    // the claim with the user's name
+	Account      string            `json:"account,omitzero"` // the claim with the user's Unix account; if empty, users get no account
+	Groups       string            `json:"groups,omitzero"`  // the claim with the user's groups
 	Domain       string            `json:"domain,omitzero"`  // "@Domain" is stripped from names and accounts
 	Claims       map[string]string `json:"claims,omitempty"` // claim values that every token must have
-	// a token shows MFA if one of these claims has one of its values
+	// SecondFactor maps claim names to the values that indicate MFA. One matching value in a token is enough.
 	SecondFactor map[string][]string `json:"second_factor,omitempty"`
-	SinceIssued  bool                `json:"since_issued,omitzero"` // an SSO login dates from iat, not from auth_time
+	SinceIssued  bool                `json:"since_issued,omitzero"` // take the login time from the iat claim instead of auth_time
 	// Lasts is the length of an SSO session. A grant ends no later than the sessions that it depends on.
 	Lasts statement.Seconds `json:"lasts,omitzero"`
 }
@@ -38,7 +39,7 @@ type Issuer struct {
 type Machine struct {
 	Issuer statement.IssuerName `json:"issuer"`
 	Claims map[string]string    `json:"claims"`
-	Lasts  statement.Seconds    `json:"lasts"` // a window ends at most this long after its token was issued
+	Lasts  statement.Seconds    `json:"lasts"` // a grant ends at most this long after the workload's token was issued
 }
 
 // KeySource says where an identity provider's keys come from. Keys from any other source never verify its tokens.
@@ -47,7 +48,8 @@ type KeySource struct {
 	CA  string `json:"ca,omitzero"`
 }
 
-// KeySource returns where the identity provider's keys are fetched. Its URL is empty if the policy lists them.
+// KeySource returns where the identity provider's keys are fetched from. The URL is empty if the policy lists the keys
+// inline.
 func (i Issuer) KeySource() KeySource { return KeySource{i.KeysURL, i.CA} }
 
 // KeySet holds the keys that a verifier, such as a host or a broker, has fetched from one source.
@@ -56,8 +58,8 @@ type KeySet struct {
 	Keys []idtoken.Key `json:"keys"`
 }
 
-// WithKeys returns a chain that trusts these fetched keys of identity providers, instead of any that it had before.
-// Chains that are derived from it keep them. The caller must not change them.
+// WithKeys returns a chain that trusts the given identity provider keys instead of any fetched earlier. Chains derived
+// from the result inherit the keys. The caller must not modify the key sets.
 func (c Chain) WithKeys(sets []KeySet) Chain {
 	c.keys = sets
 	return c

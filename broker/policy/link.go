@@ -80,7 +80,7 @@ func (l *link) decode() (*Document, error) {
 	return doc, nil
 }
 
-// uncheckedKeys saves decode from parsing each key again.
+// uncheckedKeys is a JSON option that skips validating SSH keys, so that link.decode need not parse each key again.
 var uncheckedKeys = json.WithUnmarshalers(json.UnmarshalFromFunc(func(d *jsontext.Decoder, key *statement.Key) error {
 	token, err := d.ReadToken()
 	*key = statement.Key(token.String())
@@ -100,7 +100,7 @@ const (
 	decodedRevisions = 8
 )
 
-// document is decode with a cache.
+// document returns the decoded revision, from the cache if possible.
 func (l *link) document() *Document {
 	decoded.Lock()
 	defer decoded.Unlock()

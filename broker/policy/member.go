@@ -13,7 +13,7 @@ func (d *Document) Members(names []Name) []statement.Person {
 	return d.FindMembers(names, len(d.People), anybody)
 }
 
-// FindMembers is like Members, but returns only users who match, and stops when it has found limit of them.
+// FindMembers is like Members, but returns only the users who match, up to the given limit.
 func (d *Document) FindMembers(names []Name, limit int, matches func(statement.Person) bool) []statement.Person {
 	found := map[statement.Person]bool{}
 	for _, name := range names {
@@ -72,10 +72,10 @@ func (d *Document) Steward(person statement.Person) bool {
 	return d.hasRightsByName(person) && slices.Contains(d.Stewards.People, person)
 }
 
-// Operator reports whether the user may enrol and remove hosts now. See Is and MayBe.
+// Operator reports whether the user may enrol and remove hosts now. See Document.Is and Document.MayBe.
 func (d *Document) Operator(person statement.Person) bool { return d.Is(statement.Operator, person) }
 
-// Auditor reports whether the user may read everything now. See Is and MayBe.
+// Auditor reports whether the user may read everything now. See Document.Is and Document.MayBe.
 func (d *Document) Auditor(person statement.Person) bool { return d.Is(statement.Auditor, person) }
 
 // HoldsKey reports whether the key signs for the user, according to the policy or their SSO login.
@@ -137,8 +137,8 @@ func (d *Document) LogKeys() map[statement.BrokerName]statement.Key {
 	return keys
 }
 
-// GrantOnlyAccounts returns the accounts that only a grant opens on this host: those that its roles log in as or run
-// commands as. They are sorted.
+// GrantOnlyAccounts returns the accounts that require a grant on a host, sorted. Those are the login and sudo target
+// accounts of the roles that select the host.
 func (d *Document) GrantOnlyAccounts(host statement.HostName, labels map[string]string) []statement.Account {
 	found := map[statement.Account]bool{}
 	for _, role := range d.Roles {
@@ -151,8 +151,8 @@ func (d *Document) GrantOnlyAccounts(host statement.HostName, labels map[string]
 	return slices.Sorted(maps.Keys(found))
 }
 
-// GrantOnlyAccounts returns the accounts that the role logs in as or runs commands as, sorted. On its hosts only a
-// grant opens them.
+// GrantOnlyAccounts returns the role's login and sudo target accounts, sorted. On the role's hosts, those accounts
+// require a grant.
 func (r Role) GrantOnlyAccounts() []statement.Account {
 	accounts := slices.Clone(r.Accounts)
 	for _, rule := range r.Sudo {

@@ -11,7 +11,7 @@ import (
 // OwnAccount says whether a role's grant lets its holder log in to their personal account.
 type OwnAccount string
 
-// The possible values. By default a grant opens only the role's accounts.
+// The values of OwnAccount. By default a grant allows logins only to the role's accounts.
 const (
 	OwnAccountNone   OwnAccount = ""
 	OwnAccountOpen   OwnAccount = "open"
@@ -52,7 +52,7 @@ func (c *checker) checkRoleOwnAccount(path []string, role Role) {
 // directory service.
 type ListedKeysOnly struct {
 	Hosts  Selector            `json:"hosts"`
-	Except []statement.Account `json:"except,omitempty"` // accounts that it does not restrict
+	Except []statement.Account `json:"except,omitempty"` // accounts that are exempt from the restriction
 }
 
 func (c *checker) checkListedKeysOnly() {
@@ -69,7 +69,7 @@ func (c *checker) checkListedKeysOnly() {
 	}
 }
 
-// HasDirectoryAccounts reports whether users whom the policy does not list can have own accounts.
+// HasDirectoryAccounts reports whether SSO users whom the policy does not list can have personal Unix accounts.
 func (d *Document) HasDirectoryAccounts() bool {
 	for _, issuer := range d.Issuers {
 		if issuer.Account != "" {

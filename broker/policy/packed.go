@@ -59,7 +59,8 @@ func (c Chain) Memory() (size int) {
 // shorter history is still written in the formats of 0.4.0.
 func (c Chain) IsLong() bool { return c.Size() > 6<<20 }
 
-// Export returns every revision for a file. If the history IsLong, all but the newest are packed.
+// Export returns all revisions for writing to a file. If the history is long (see IsLong), all but the newest are
+// packed as deltas.
 func (c Chain) Export() []statement.Proof {
 	if !c.IsLong() {
 		return c.Proofs()
@@ -90,7 +91,7 @@ func (c Chain) Unpack(p statement.Proof) (statement.Proof, error) {
 	return p, err
 }
 
-// Whole undoes Packed for a revision of this chain. It leaves any other as it is.
+// Whole expands a packed revision of this chain to its full payload. Any other proof is returned unchanged.
 func (c Chain) Whole(p statement.Proof) statement.Proof {
 	if revision, _ := cutDelta(p.Payload); revision != 0 && revision <= c.Ref().Revision {
 		return c.Proof(revision)
@@ -98,7 +99,7 @@ func (c Chain) Whole(p statement.Proof) statement.Proof {
 	return p
 }
 
-// Step adds a whole revision to a chain: Chain.Advance, Chain.CatchUp or Chain.Adopt.
+// Step is a function that adds an unpacked revision to a chain: Chain.Advance, Chain.CatchUp or Chain.Adopt.
 type Step func(Chain, statement.Proof) (Chain, error)
 
 // Extend verifies and adds the revisions that the chain does not have yet. On error, it also returns the chain up to
@@ -129,7 +130,8 @@ func (c Chain) extendBy(p statement.Proof, step Step) (Chain, error) {
 	return step(c, p)
 }
 
-// verified is the history that this process extended or loaded last. It saves Verify time, and never changes its result.
+// verified caches the policy history that this process last extended or loaded. The cache speeds up Verify, and never
+// changes its result.
 var verified atomic.Pointer[[]*link]
 
 // Verify verifies a complete policy history and returns its chain. The caller must know that all delays are over. It

@@ -16,7 +16,8 @@ import (
 // https://approve.corp.example.
 type Page string
 
-// The last label begins with a letter, because browsers do not create passkeys for an IP address.
+// pageForm matches the origin of a mobile approval server. The last DNS label must begin with a letter, because
+// browsers do not create passkeys for an IP address.
 var pageForm = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^https://((?:[a-z0-9-]{1,63}\.){0,9}[a-z][a-z0-9-]{0,62})(?::([1-9][0-9]{0,4}))?$`)
 })

@@ -11,7 +11,7 @@ const (
 	PortForwarding  Permission = "port-forwarding" // of TCP ports and Unix sockets, in both directions
 )
 
-// ParsePermission reads one word of a role's permit.
+// ParsePermission parses one item of a role's "permit" list.
 func ParsePermission(s string) (Permission, error) {
 	if p := Permission(s); p == AgentForwarding || p == PortForwarding {
 		return p, nil

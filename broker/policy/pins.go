@@ -28,11 +28,11 @@ func PinOf(p statement.Proof) Pin {
 // Backing says whether an enrolment or removal that an operator once validly signed can still be trusted.
 type Backing int
 
-// The closed set of backings. The zero value denies.
+// The values of Backing. The zero value denies.
 const (
-	LeftOut  Backing = iota // stewards have pinned the key's messages, and this is not one of them
-	Unpinned                // the signature is no longer acceptable and its key has no pins, so it could be backdated
-	Backed                  // its signature would still be accepted, or stewards have pinned it
+	LeftOut  Backing = iota // stewards have pinned the key's messages, but not this message
+	Unpinned                // The signature would no longer be accepted and the key has no pins, so the message could be backdated.
+	Backed                  // the signature would still be accepted, or stewards have pinned the message
 )
 
 // BackingOf is BackingOfSigner for a signature that shows no MFA.
@@ -42,7 +42,7 @@ func (c Chain) BackingOf(p statement.Proof, key statement.Key, revision uint64) 
 	return c.BackingOfSigner(p, statement.Signer{Key: key}, revision)
 }
 
-// BackingOfSigner returns the backing of a statement that an operator signed under a revision.
+// BackingOfSigner says whether a message that an operator signed under the given revision can still be trusted.
 func (c Chain) BackingOfSigner(p statement.Proof, signer statement.Signer, revision uint64) Backing {
 	if c.Current().AcceptsOperator(signer) {
 		return Backed

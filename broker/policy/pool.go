@@ -9,18 +9,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Pool lets machines enrol without an operator, within limits that the stewards signed. Exactly one of Keys and By says
-// who signs their tokens.
+// Pool lets machines enrol without an operator, within limits that the stewards signed. Either the Keys field or the By
+// field, but not both, says who signs the machines' enrolment tokens.
 type Pool struct {
-	Names    NamePattern       `json:"names"`
-	Labels   map[string]string `json:"labels"`   // apply to all its hosts, including those already enrolled
-	Networks []string          `json:"networks"` // must contain its hosts' addresses, and the addresses that they enrol from
-	Most     int               `json:"most"`     // the maximum number of hosts at a time
-	Silence  statement.Seconds `json:"silence"`  // brokers remove a host that is out of contact this long
+	Names  NamePattern       `json:"names"`
+	Labels map[string]string `json:"labels"` // apply to all hosts in the pool, including those already enrolled
+	// Networks must contain the addresses of the pool's hosts, and the addresses that they enrol from.
+	Networks []string          `json:"networks"`
+	Most     int               `json:"most"`    // the maximum number of hosts at a time
+	Silence  statement.Seconds `json:"silence"` // brokers remove a host that is out of contact this long
 
 	Keys     []statement.Key  `json:"keys,omitempty"`    // keys of a provisioning system, which chooses host names
 	By       statement.Person `json:"by,omitzero"`       // a workload identity; each instance signs its own token
-	Instance string           `json:"instance,omitzero"` // with By: the claim from which the host name is built
+	Instance string           `json:"instance,omitzero"` // the claim from which the host name is built, if By is set
 }
 
 // Limits of a pool.
@@ -43,8 +44,8 @@ func (p NamePattern) Matches(name string) bool {
 	return hasStar && hasPrefix && hasDomain && star != "" && !strings.Contains(star, ".")
 }
 
-// With returns the host name in which an instance replaces the *. If the instance has slashes, as an ARN does, only its
-// last part is used.
+// With builds a host name by replacing the pattern's * with an instance ID. If the ID has slashes, as an ARN does, only
+// its last part is used.
 func (p NamePattern) With(instance string) (statement.HostName, bool) {
 	last := instance[strings.LastIndexByte(instance, '/')+1:]
 	name, err := statement.ParseHostName(strings.Replace(string(p), "*", last, 1))

@@ -14,7 +14,7 @@ type Part struct {
 	From  []Name `json:"from"`
 }
 
-// String returns "2 of approvers, sre".
+// String returns text such as "2 of approvers, sre".
 func (p Part) String() string { return fmt.Sprintf("%d of %s", p.Count, list(p.From)) }
 
 // Fallback lets the users in From approve for any part of the quorum once a request is After seconds old.
@@ -23,7 +23,7 @@ type Fallback struct {
 	From  []Name            `json:"from"`
 }
 
-// String returns "after 1h sre".
+// String returns text such as "after 1h sre".
 func (f Fallback) String() string { return "after " + duration(f.After) + " " + list(f.From) }
 
 // Quorum returns who must approve before the role is granted, or nil if it needs no approval. A zero Approvals requires
@@ -35,8 +35,7 @@ func (r Role) Quorum() []Part {
 	return r.ReviewQuorum()
 }
 
-// ReviewQuorum is Quorum, but also for emergency roles: their approvers review afterwards what they would have
-// approved.
+// ReviewQuorum is like Quorum, but also returns the approvers of an emergency role, who review its grants afterwards.
 func (r Role) ReviewQuorum() []Part {
 	if r.Approvals.None {
 		return nil
@@ -93,8 +92,8 @@ func Slots(parts []Part) int {
 	return slots
 }
 
-// Fill gives each user at most one slot of a part that they fit, so that as many slots as possible are filled. It
-// returns how many are filled in each part.
+// Fill assigns users to a quorum's required approvals ("slots"), filling as many slots as possible. Each user gets at
+// most one slot, in a part for which the callback accepts them. It returns the number of filled slots in each part.
 func Fill(parts []Part, people []statement.Person, fits func(statement.Person, Part) bool) []int {
 	m := fill(parts, people, fits)
 	each := make([]int, len(parts))
@@ -165,7 +164,7 @@ func (m *matching) place(person int, tried []bool) bool {
 	return false
 }
 
-// sortQuorum sorts the parts, and puts the first into Approvals and the others into And.
+// sortQuorum sorts the parts of a role's quorum. The first part goes into r.Approvals, and the others into r.And.
 func sortQuorum(r *Role) {
 	parts := append([]Part{{r.Approvals.Count, r.Approvals.From}}, r.And...)
 	for i := range parts {

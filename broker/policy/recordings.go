@@ -20,7 +20,7 @@ const (
 // Recordings says for whom hosts encrypt session recordings, and how long brokers keep them. If it is set, hosts also
 // upload sudo's recordings of break-glass sessions.
 type Recordings struct {
-	Recipients []Recipient       `json:"recipients"` // each one alone can read every recording
+	Recipients []Recipient       `json:"recipients"` // any one recipient can decrypt every recording
 	Keep       statement.Seconds `json:"keep"`
 }
 

@@ -17,7 +17,7 @@ type Retention struct {
 	From    statement.Time    `json:"from,omitzero"`    // when Shorter takes effect
 }
 
-// At returns the retention period in effect at now.
+// At returns the retention period in effect at the given time.
 func (r Retention) At(now statement.Time) statement.Seconds {
 	if r.Shorter != 0 && now >= r.From {
 		return r.Shorter
@@ -25,7 +25,7 @@ func (r Retention) At(now statement.Time) statement.Seconds {
 	return r.Keep
 }
 
-// Follow returns the Retention after the policy sets the period to keep. Each change to a different shorter period
+// Follow returns the Retention after the policy sets a new retention period. Each change to a different shorter period
 // restarts the delay.
 func (r Retention) Follow(keep statement.Seconds, now statement.Time) Retention {
 	switch applies := r.At(now); {

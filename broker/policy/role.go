@@ -8,16 +8,16 @@ type Role struct {
 	Hosts     Selector            `json:"hosts"`
 	Accounts  []statement.Account `json:"accounts"` // SSH logins
 	Sudo      []SudoRule          `json:"sudo"`     // one rule per target account, sorted by account
-	Eligible  []Name              `json:"eligible"` // who may request it
+	Eligible  []Name              `json:"eligible"` // who may request the role
 	Approvals Approvals           `json:"approvals"`
 	Longest   statement.Seconds   `json:"longest"` // maximum duration of a grant
 	Default   statement.Seconds   `json:"default"` // duration if the request gives none
-	Pending   statement.Seconds   `json:"pending"` // a request without an answer expires after this
+	Pending   statement.Seconds   `json:"pending"` // how long a request waits for an answer before it expires
 	Offline   Offline             `json:"offline"`
 	Permit    []Permission        `json:"permit"` // what ssh may do besides opening a terminal; empty before version 4
 
-	// From here on, zero fields are left out.
-	Dated  []Eligibility `json:"dated,omitempty"`  // who else may request it: for a while, or on some hosts
+	// The following fields are omitted from the JSON when zero.
+	Dated  []Eligibility `json:"dated,omitempty"`  // who may request the role for a limited time or on certain hosts
 	Active []Eligibility `json:"active,omitempty"` // who needs neither approval nor MFA
 	And    []Part        `json:"and,omitempty"`    // further parts of the quorum, besides Approvals
 	// Fallback lists extra approvers who may decide once a request has waited long enough, sorted by that time.
@@ -28,43 +28,44 @@ type Role struct {
 	// Ticket is a regular expression that the request's whole ticket must match. If it is empty, the ticket is
 	// optional.
 	Ticket string `json:"ticket,omitzero"`
-	Budget Budget `json:"budget,omitzero"` // zero: no limit
+	Budget Budget `json:"budget,omitzero"` // the time budget for each user; zero means no limit
 	// An emergency role is granted without approval and raises an alert. Its approvers review the grant afterwards.
 	Emergency bool `json:"emergency,omitzero"`
 	// PlainKey lets an ordinary key obtain a role that needs no approval. Otherwise that requires a security key.
 	PlainKey bool   `json:"plain_key,omitzero"`
-	Hours    *Hours `json:"hours,omitzero"` // only brokers can check it
-	// the networks from which users may request and decide; only brokers can check it
+	Hours    *Hours `json:"hours,omitzero"` // allowed hours; enforced only by brokers
+	// Networks lists the networks from which users may request and decide. Only brokers can enforce this.
 	Networks []string `json:"networks,omitempty"`
-	Hook     *Hook    `json:"hook,omitzero"` // only brokers can check it
+	Hook     *Hook    `json:"hook,omitzero"` // an external check; enforced only by brokers
 
-	// From version 3 on. Groups are the Unix groups that the holder belongs to during the grant.
+	// Groups are the Unix groups that the holder belongs to during the grant. The field needs format version 3.
 	Groups         []UnixGroup `json:"groups,omitempty"`
 	RootEquivalent bool        `json:"root_equivalent,omitzero"` // confirms that one of Groups is as good as root
 
-	// From version 4 on.
+	// The following fields need format version 4.
 	OnFinding OnFinding                 `json:"on_finding,omitzero"`
-	OnAlert   map[AlertRule]AlertAction `json:"on_alert,omitempty"` // only brokers can check it
+	OnAlert   map[AlertRule]AlertAction `json:"on_alert,omitempty"` // what each alert does to the grant; enforced only by brokers
 	Review    *EligibilityReview        `json:"review,omitzero"`
 
-	// From version 5 on. SudoFrom is the one of Accounts from which the holder may use Sudo. If it is empty, Sudo
-	// applies to the holder's own account.
+	// SudoFrom is the login account from which the holder may use the sudo rules. It must be one of Accounts. If it is
+	// empty, the rules apply to the holder's own account. It needs format version 5, as do the following fields.
 	SudoFrom statement.Account `json:"sudo_from,omitzero"`
 	// Trusts accepts the risk that these identity providers, if compromised, could obtain the role alone.
 	Trusts []statement.IssuerName `json:"trusts,omitempty"`
-	// requesters and approvers must have logged in at this identity provider, even if their key is listed
+	// SignIn is an identity provider at which requesters and approvers must have logged in, even if the policy lists
+	// their key.
 	SignIn  statement.IssuerName `json:"sign_in,omitzero"`
 	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels instead of hosts
 
-	OwnAccount OwnAccount `json:"own_account,omitzero"` // an SSH login besides Accounts
+	OwnAccount OwnAccount `json:"own_account,omitzero"` // also allows SSH logins to the holder's personal account
 	Record     Record     `json:"record,omitzero"`
 	Passkeys   int        `json:"passkeys,omitzero"` // at most this many approvals of the quorum may be by passkey
 
-	// From version 6 on.
+	// The following fields need format version 6.
 	Admin       statement.Admin `json:"admin,omitzero"`       // makes the holder an operator or auditor; see admin.go
 	Description string          `json:"description,omitzero"` // what the role is for; see description.go
 
-	// From version 7 on.
+	// The following field needs format version 7.
 	ExpectChanges bool `json:"expect_changes,omitzero"` // only dangerous changes to a host raise the alert "residue"
 }
 
@@ -73,8 +74,8 @@ type Role struct {
 type roleField struct {
 	key   string          // the field's name in policy.yaml and in a Problem's path
 	since int             // the format version that added the field; 0 for the oldest
-	used  func(Role) bool // whether a role sets the field; needed only if since is set
-	sort  func(*Role)     // replaces its lists with sorted copies
+	used  func(Role) bool // whether a role sets the field; may be nil if the "since" version is 0
+	sort  func(*Role)     // replaces the field's lists with sorted copies
 	check func(c *checker, path []string, r Role)
 }
 
@@ -102,7 +103,7 @@ var roleFields = []roleField{
 	{key: "active", sort: func(r *Role) { r.Active = sortedEligibilities(r.Active) },
 		check: func(c *checker, path []string, r Role) { c.checkEligibility(path, r.Active, false) }},
 	{key: "approvals", sort: sortQuorum, check: (*checker).checkQuorum},
-	{key: "fallback", sort: sortFallback}, // checkQuorum checks it
+	{key: "fallback", sort: sortFallback}, // validated by checkQuorum
 	{key: "second_factor", check: (*checker).checkFactors},
 	{key: "reason", check: (*checker).checkReason},
 	{key: "approver_reason", check: (*checker).checkApproverReason},

@@ -22,7 +22,7 @@ func (d *Document) IsRoutine(next *Document) bool {
 // gets another address, a role gets stricter limits, or a user becomes eligible for a limited time.
 func IsRoutineFromRules9(old, next *Document) bool {
 	hasLeft := func(user statement.Person) bool { return !next.listsUser(Name(user)) }
-	rest := *next // a copy of next in which the harmless changes are undone
+	rest := *next // a copy of the next revision in which the harmless changes are undone
 	rest.HostAddresses = old.HostAddresses
 	rest.Roles = maps.Clone(next.Roles)
 	for name, role := range next.Roles {
@@ -51,7 +51,7 @@ func (d *Document) listsUser(who Name) bool {
 
 // onlyChangesUsers is IsRoutine without the comparison of approvers.
 func (d *Document) onlyChangesUsers(next *Document) bool {
-	rest := *next // a copy of next in which the routine changes are undone
+	rest := *next // a copy of the next revision in which the routine changes are undone
 	rest.Groups = d.Groups
 	rest.HostLabels = d.HostLabels
 	rest.People = maps.Clone(d.People)

@@ -31,17 +31,17 @@ func (d *Document) mayLogInAs(user, ssoUser statement.Person) bool {
 	return d.LacksSubject(user, issuer) || slices.Contains(d.Namesakes(ssoUser), user)
 }
 
-// LacksSubject reports whether the policy lists a user without saying who they are at an identity provider, not even
-// "none".
+// LacksSubject reports whether a listed user has no subject entry for an identity provider. An explicit "none" counts
+// as an entry.
 func (d *Document) LacksSubject(user statement.Person, issuer statement.IssuerName) bool {
 	entry, isListed := d.People[user]
 	_, hasSubject := entry.Subjects[issuer]
 	return isListed && !hasSubject
 }
 
-// Namesakes returns the names under which an SSO user might also appear in the policy: their name without any domain,
-// and the user who owns the account with that name. The first is returned even if People lacks it, because it may be a
-// custodian or a former user.
+// Namesakes returns the names under which an SSO user might also appear in the policy: their short name (without any
+// domain), and the user who owns the account with that name. The short name is returned even if People lacks it,
+// because it may be a custodian's or a former user's.
 func (d *Document) Namesakes(ssoUser statement.Person) []statement.Person {
 	if d.V < SSOVersion || !ssoUser.FromDirectory() {
 		return nil

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 )
 
-// savedHeader starts a saved history. Brokers compare these bytes, so a change to deltas or topics needs a new number.
+// savedHeader starts a saved policy history. Brokers compare saved histories byte for byte, so any change to the
+// encoding of deltas or topics needs a new version number here.
 const savedHeader = "verified policy history 1\n"
 
 var errSaved = errors.New("it is damaged, or a newer release wrote it")
@@ -35,9 +36,9 @@ func Save(c Chain) []byte {
 	return binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
 }
 
-// Load reads what Save wrote. The chain refers to data, which the caller must not change. Load detects damage, but
-// verifies no signature. So use it only for a file whose writer could replace the first revision anyway, and
-// VerifySaved for any other.
+// Load reads what Save wrote. The chain shares memory with the data argument, which the caller must not modify. Load
+// detects damage, but verifies no signature. Use it only if whoever can write the file could replace the first revision
+// anyway. Otherwise use VerifySaved.
 func Load(data []byte) (Chain, error) {
 	c, err := parseSaved(data)
 	if err != nil {

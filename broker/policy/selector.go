@@ -36,8 +36,8 @@ func (s Selector) Selects(name statement.HostName, labels map[string]string) boo
 	return true
 }
 
-// MayOverlap reports whether both may select the same host. It cannot compare names with labels, as a policy does not
-// have the labels of all hosts, and then returns false.
+// MayOverlap reports whether two selectors may select the same host. It returns false if one selects by name and the
+// other by label, because a policy does not know every host's labels.
 func (s Selector) MayOverlap(other Selector) bool {
 	switch {
 	case s.Any || other.Any:

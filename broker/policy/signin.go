@@ -7,25 +7,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SSOVersion is the first format version in which MayBeSameUser applies, and in which an unusable claim does not
-// prevent an SSO login unless access depends on it. Both rules are tied to the version so that brokers, hosts and
-// auditors of every release treat a token alike. No field requires this version, so stewards choose when to move to it.
+// SSOVersion is the format version that added two SSO rules: MayBeSameUser applies, and an unusable claim prevents a
+// login only if access depends on that claim. Both rules are tied to the version so that brokers, hosts and auditors of
+// every release treat a token alike. No field requires this version, so stewards choose when to move to it.
 const SSOVersion = 6
 
 // SignIn is an SSO login: what an identity provider's token says about the key that signed a message. Package
 // idtoken/claims creates it from the token.
 type SignIn struct {
-	// a workload identity, the listed user who has this Subject, or else an SSO user such as zoe@corp
+	// Person is who logged in: a workload identity, the listed user who has this Subject, or else an SSO user such as
+	// zoe@corp.
 	Person  statement.Person     `json:"person"`
 	Issuer  statement.IssuerName `json:"issuer"`
 	Subject string               `json:"subject"`
 	Account statement.Account    `json:"account,omitzero"` // the user's own Unix account, if any
 	Groups  []Name               `json:"groups,omitempty"` // such as corp:dba, sorted
 	Key     statement.Key        `json:"key"`
-	At      statement.Time       `json:"at"`    // when they authenticated to the identity provider
+	At      statement.Time       `json:"at"`    // when the user authenticated to the identity provider
 	Until   statement.Time       `json:"until"` // when the login expires; grants that depend on it end by then
 
-	Listed       bool `json:"listed,omitzero"` // the policy lists Key for Person; otherwise only the provider vouches for it
+	// Listed is true if the policy lists Key for Person. Otherwise only the identity provider vouches for the key.
+	Listed       bool `json:"listed,omitzero"`
 	Machine      bool `json:"machine,omitzero"`
 	SecondFactor bool `json:"second_factor,omitzero"`
 }
@@ -72,7 +74,8 @@ func (d *Document) As(s *SignIn) *Document {
 	return &view
 }
 
-// As returns a chain whose Current is Document.As. Its other revisions, and chains made from it, have no SSO login.
+// As applies Document.As to the chain's current revision. Older revisions, and chains derived from the result, have no
+// SSO login.
 func (c Chain) As(s *SignIn) Chain {
 	c.view = nil
 	if s != nil {
@@ -81,7 +84,7 @@ func (c Chain) As(s *SignIn) Chain {
 	return c
 }
 
-// SignInOf returns the SSO login that was passed to As if it is this user's, and otherwise nil.
+// SignInOf returns the SSO login that was passed to Document.As if the login is this user's, and otherwise nil.
 func (d *Document) SignInOf(person statement.Person) *SignIn {
 	if d.signIn == nil || d.signIn.Person != person {
 		return nil
@@ -89,7 +92,8 @@ func (d *Document) SignInOf(person statement.Person) *SignIn {
 	return d.signIn
 }
 
-// Entry returns the keys that sign for a user, and their account. Unlike People, it includes the SSO login from As.
+// Entry returns a user's signing keys and account. Unlike the People map, it also covers the SSO login passed to
+// Document.As.
 func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool) {
 	if s := d.SignInOf(person); s.ProvidersWord() {
 		return PersonEntry{Keys: []statement.Key{s.Key}, Account: s.Account}, true
@@ -98,9 +102,9 @@ func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool
 	return entry, known
 }
 
-// hasRightsByName reports whether the user has the rights that the policy gives to their name, directly or through its
-// own groups. They do not if only an identity provider vouches for their key (see As). A workload identity does,
-// because it never has a listed key.
+// hasRightsByName reports whether the user gets the rights that the policy gives to their name, directly or through the
+// policy's groups. It is false if only an identity provider vouches for the user's key (see Document.As). It is true
+// for a workload identity, which never has a listed key.
 func (d *Document) hasRightsByName(person statement.Person) bool {
 	s := d.SignInOf(person)
 	return !s.ProvidersWord() || s.Machine
@@ -133,8 +137,8 @@ func (d *Document) SubjectOwner(issuer statement.IssuerName, subject string) (st
 	return person, named
 }
 
-// AccountOwner reports whether an account, ignoring case, is the system's, a role's or a listed user's, and
-// returns that user. An SSO user who is not listed cannot have it as their own. Hosts compare uids as well.
+// AccountOwner reports whether an account (ignoring case) belongs to the system, a role or a listed user, and returns
+// that user. An unlisted SSO user cannot have such an account as their own. Hosts compare uids as well.
 func (d *Document) AccountOwner(account statement.Account) (owner statement.Person, isTaken bool) {
 	_, isReserved := reserved[account.Folded()]
 	owner, isTaken = d.indexed().accounts[account.Folded()]

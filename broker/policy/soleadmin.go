@@ -6,10 +6,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HasOtherAdmin reports whether anybody besides the involved users is, or may become, one of these admins. If not, an
-// involved admin may acknowledge their own alert or review their own access, because nobody else ever could.
+// HasOtherAdmin reports whether anybody besides the involved users has, or is eligible for, one of the given admin
+// duties. If not, an involved admin may acknowledge their own alert or review their own access, because nobody else
+// ever could.
 //
-// Only the policy counts. Otherwise an admin could become the only one by blocking the others.
+// Only the policy counts, because an admin could otherwise become the only admin by blocking the others.
 func (d *Document) HasOtherAdmin(involved []statement.Person, admins ...statement.Admin) bool {
 	var names []Name
 	for _, admin := range admins {
@@ -26,8 +27,9 @@ func (d *Document) HasOtherAdmin(involved []statement.Person, admins ...statemen
 	return d.NamesOther(involved, names)
 }
 
-// NamesOther reports whether the names include anybody besides the involved users. An SSO group always does, because its
-// members are unknown. The backup job does not, because brokers accept no review from it.
+// NamesOther reports whether the names include anybody besides the involved users. An SSO group always counts as
+// somebody else, because its members are unknown. The backup job never counts, because brokers accept no review from
+// it.
 func (d *Document) NamesOther(involved []statement.Person, names []Name) bool {
 	isOther := func(p statement.Person) bool { return !slices.Contains(involved, p) && !d.IsBackupJob(p) }
 	return len(DirectoryGroups(names)) > 0 || len(d.FindMembers(names, 1, isOther)) > 0

@@ -140,7 +140,7 @@ func sortedHostLabels(entries []HostLabels) (merged []HostLabels) {
 	return merged
 }
 
-// sorted returns a copy with sorted lists. It is nil for nil.
+// sorted returns a copy with sorted lists, or nil if l is nil.
 func (l *ListedKeysOnly) sorted() *ListedKeysOnly {
 	if l == nil {
 		return nil
@@ -151,7 +151,7 @@ func (l *ListedKeysOnly) sorted() *ListedKeysOnly {
 	return &out
 }
 
-// sorted returns a copy with a sorted list. It is nil for nil.
+// sorted returns a copy with sorted recipients, or nil if r is nil.
 func (r *Recordings) sorted() *Recordings {
 	if r == nil {
 		return nil

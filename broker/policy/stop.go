@@ -12,7 +12,7 @@ import (
 // needs no MFA. Because the history only moves forwards, a host or client that has the stop can never accept the
 // cancelled revision, and needs no other state.
 
-// authorizeStop is authorize for a stop.
+// authorizeStop checks the content and signatures of a revision that cancels a delayed revision.
 func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error) {
 	changesPolicy := stop.Expires != d.Expires || len(stop.Pins) > 0 || !isSame(d.rules(), stop.rules())
 	if changesPolicy {
@@ -24,9 +24,10 @@ func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error
 	return byOneSteward, nil
 }
 
-// AdvanceUnverified adds as many revisions from an unauthenticated source as is safe. It ends before the first one that
-// has a delay, because only brokers announce a revision to the stewards. The result never ends with a new stop, because
-// one steward's key and control of the network must not be enough to put a host on a different history.
+// AdvanceUnverified adds as many revisions from an unauthenticated source as is safe. It ends before the first delayed
+// revision, because only brokers announce such a revision to the stewards. The result never ends with a new cancelling
+// revision (a "stop"), because one steward's key and control of the network must not be enough to put a host on a
+// different history.
 func (c Chain) AdvanceUnverified(proofs []statement.Proof) Chain {
 	kept := c
 	for _, proof := range proofs {

@@ -92,7 +92,8 @@ func changedTopics(before, after *Document) []byte {
 		}
 	}
 
-	for _, doc := range []*Document{before, after} { // so a key's last line names its last owner
+	// Process the newer revision last, so that a key's last line names its latest owner.
+	for _, doc := range []*Document{before, after} {
 		for _, name := range people {
 			for _, key := range slices.Concat(doc.People[name].Keys, doc.People[name].Passkeys) {
 				note(TopicKey(key), name)
@@ -170,8 +171,8 @@ func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
 	return spans
 }
 
-// Versions yields the last revision of each of the Spans, newest first. Callers must read only the given topics from
-// them, because revisions that changed anything else are skipped.
+// Versions yields the last revision of each span (see Spans), newest first. Callers must read only the given topics
+// from these revisions, because changes to anything else are skipped.
 func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	return func(yield func(*Document) bool) {
 		newest := c.Ref().Revision
@@ -224,7 +225,7 @@ func (c Chain) LastOwners() map[statement.Key]statement.Person {
 	return lastOwners[statement.Key](c, "key")
 }
 
-// AllAccountOwners returns the users who have had an own account in any revision, sorted.
+// AllAccountOwners returns the users who have had the given personal account in any revision, sorted.
 func (c Chain) AllAccountOwners(account statement.Account) []statement.Person {
 	return everListed[statement.Person](c, Topic("account "+account))
 }

@@ -32,7 +32,7 @@ var rootEquivalent = map[UnixGroup]string{
 	"wheel":       "sudo's and su's default rules make its members root",
 }
 
-// RootEquivalent says how the members of a group become root, or "" for a group that is not known to let them.
+// RootEquivalent says how the members of a group can become root, or returns "" if no way is known.
 func RootEquivalent(group UnixGroup) string { return rootEquivalent[group] }
 
 // RootEquivalents returns the groups that are known to let their members become root, sorted.

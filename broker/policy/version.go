@@ -6,7 +6,7 @@ import (
 )
 
 // RulesFor returns the oldest rules version under which brokers accept a policy format version. Format 4 came with
-// rules 5, and each later format with the next rules version.
+// rules version 5, and each later format with the next rules version.
 func RulesFor(version int) int { return version + 1 }
 
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
@@ -26,7 +26,8 @@ func VersionOf(payload []byte) (version int) {
 	return version
 }
 
-// CanLabelHosts reports whether the document's version has HostLabels. If not, no earlier revision had them either.
+// CanLabelHosts reports whether the document's format version supports HostLabels. If not, no earlier revision had host
+// labels either.
 func (d *Document) CanLabelHosts() bool { return d.V >= hostLabelsVersion }
 
 // HasSSO reports whether users can log in at one of the issuers.
@@ -39,7 +40,7 @@ func (d *Document) HasSSO() bool {
 	return false
 }
 
-// FirstVersion returns the version of a new deployment that starts with this document.
+// FirstVersion returns the policy format version for a new deployment that starts with this document.
 func (d *Document) FirstVersion() int {
 	if d.HasSSO() {
 		return max(d.MinVersion(), SSOVersion)

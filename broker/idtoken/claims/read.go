@@ -12,11 +12,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ReadSignIn checks the claims of the SSO token in a message's header, and that the token commits to key, which signed
-// the message. It returns nil if there is no token.
+// ReadSignIn checks the claims of the SSO token in a message's header, and that the token is bound to the key that
+// signed the message. It returns nil if there is no token.
 //
 // It does not verify the token's signature, so its result can be trusted only for a message that Verify has accepted.
-// If the header names a workload identity, the token must match it. Otherwise the claims alone decide who the user is.
+// If the header names a workload identity, the token must match that identity. Otherwise the claims alone decide who
+// the user is.
 func ReadSignIn(doc *policy.Document, h statement.Head, key statement.Key) (*policy.SignIn, error) {
 	if h.SignIn.IsZero() {
 		return nil, nil
@@ -60,9 +61,9 @@ func ReadSignIn(doc *policy.Document, h statement.Head, key statement.Key) (*pol
 	return s, nil
 }
 
-// maxBackdated is how much later than iat a login may be dated by auth_time: Entra ID backdates iat by five minutes.
-// The later time decides only how fresh a login is. The session's end is computed from the earlier one, so that raising
-// the policy's version extends no grant.
+// maxBackdated is how far a token's auth_time may be after its iat, because Entra ID backdates iat by five minutes. The
+// later of the two times decides only how fresh a login is. The session's end is computed from the earlier time, so
+// that raising the policy's format version extends no grant.
 const maxBackdated statement.Seconds = 5 * 60
 
 func sessionLength(doc *policy.Document, s *policy.SignIn) statement.Seconds {
@@ -72,7 +73,7 @@ func sessionLength(doc *policy.Document, s *policy.SignIn) statement.Seconds {
 	return doc.Issuers[s.Issuer].Lasts
 }
 
-// readWorkload checks the token of a workload identity, which commits to the signing key in its audience.
+// readWorkload checks a workload identity's token. The token's audience binds it to the signing key.
 func readWorkload(s *policy.SignIn, m policy.Machine, claims idtoken.Claims, commitment string) error {
 	switch {
 	case m.Issuer != s.Issuer:

@@ -14,7 +14,7 @@ import (
 // This file reads a user's ID token. The cases marked isOld are the refusals of release 0.3.0. They must stay, in this
 // order, for policies before policy.SSOVersion, because audit logs contain them and are replayed.
 
-// readUser checks the token of a user, which commits to the signing key in its nonce, and fills in s.
+// readUser checks a user's ID token and fills in s. The token's nonce binds it to the signing key.
 func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, commitment string) error {
 	issuer := doc.Issuers[s.Issuer]
 	isOld := doc.V < policy.SSOVersion
@@ -59,7 +59,8 @@ func GroupsLeftOut(issuer policy.Issuer, claims idtoken.Claims) bool {
 	return claims.Has("_claim_names."+issuer.Groups) || (issuer.Groups == "groups" && claims.Has("hasgroups"))
 }
 
-// groupsIn never splits a string, because anyone who can name a group could call it "x,admins".
+// groupsIn returns the groups in a token's claim. It never splits a string at commas, because anyone who can name a
+// group could call it "x,admins".
 func groupsIn(claims idtoken.Claims, path string, isOld bool) []string {
 	switch {
 	case path == "":
@@ -94,8 +95,9 @@ func readName(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, isO
 	return readAccount(s, doc, account, isOld)
 }
 
-// readAccount leaves the user without an account if the claimed one is unusable. It refuses the account of a listed
-// user: the claim implies that both are the same user, who must not get a second identity.
+// readAccount sets the user's account from the token's claim, or leaves it empty if the claim is unusable. It refuses
+// an account that belongs to a user listed in the policy: both would be the same person, who must not get a second
+// identity.
 func readAccount(s *policy.SignIn, doc *policy.Document, claimed string, isOld bool) error {
 	account, err := statement.ParseAccount(claimed)
 	owner, isTaken := doc.AccountOwner(account)

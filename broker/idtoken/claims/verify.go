@@ -9,9 +9,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Verify checks the signature and claims of the SSO token in a message's header, and returns the login that it proves.
-// The token must commit to key, which signed the message, so a broker that has seen a token cannot use it with a key of
-// its own. Verify has no clock: a caller that has one must also compare it with the result's Until.
+// Verify checks the signature and claims of the SSO token in a message's header, and returns the login that the token
+// proves. The token must be bound to the key that signed the message, so a broker that has seen a token cannot use it
+// with its own key. Verify has no clock, so a caller that knows the time must also check the result's Until.
 func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn, error) {
 	if _, err := KeyOfToken(c, h.SignIn); err != nil {
 		return nil, err

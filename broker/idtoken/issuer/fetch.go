@@ -19,7 +19,7 @@ import (
 // timeout is how long one call to a provider may take.
 const timeout = 10 * time.Second
 
-// Dial makes the connection over which TLS then runs. It need not be trusted.
+// Dial opens the network connection to a provider. The connection need not be trusted, because TLS runs over it.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 // HTTPClient returns a client that trusts only the certificates in ca, or the system's roots if ca is empty. It follows
@@ -31,11 +31,11 @@ func HTTPClient(ca string, dial Dial) (*http.Client, error) {
 // UserClient is HTTPClient for a user's computer. It trusts the system's root certificates as well as ca, because a proxy
 // may inspect TLS for only some users. Brokers and hosts must not use it.
 func UserClient(ca string) (*http.Client, error) {
-	roots, _ := x509.SystemCertPool() // on failure, ca alone is still usable
+	roots, _ := x509.SystemCertPool() // on failure, trust only the given CA
 	return newClient(cmp.Or(roots, x509.NewCertPool()), ca, nil)
 }
 
-// CertificateHint is the next step for a user whose computer cannot verify a provider's certificate.
+// CertificateHint is the advice shown to a user whose computer cannot verify a provider's certificate.
 const CertificateHint = "check the clock, and install ca-certificates in a container; if a proxy inspects TLS, add its CA to " +
 	"this computer's trust store, not to the policy; if the identity provider itself uses a private CA, ask a steward to add that to ca"
 
@@ -65,7 +65,7 @@ func Fetch(ctx context.Context, from policy.KeySource, dial Dial) (policy.KeySet
 	return fetch(ctx, from, func(ca string) (*http.Client, error) { return HTTPClient(ca, dial) })
 }
 
-// FetchAsUser is Fetch with UserClient.
+// FetchAsUser is like Fetch, but also trusts the system's root certificates; see UserClient.
 func FetchAsUser(ctx context.Context, from policy.KeySource) (policy.KeySet, error) {
 	return fetch(ctx, from, UserClient)
 }
@@ -100,7 +100,7 @@ func get(ctx context.Context, from policy.KeySource, clientFor clientFunc) ([]by
 	response, err := client.Do(request)
 	var withAddress *url.Error
 	if errors.As(err, &withAddress) {
-		err = withAddress.Err // fetch adds the URL itself
+		err = withAddress.Err // strip the URL from the error, because the caller adds it
 	}
 	if err != nil {
 		return nil, err

@@ -90,7 +90,7 @@ func ParseKey(data []byte) (idtoken.Key, error) {
 	for _, number := range []*string{&key.N, &key.E, &key.X, &key.Y} {
 		*number = toBase64URL.Replace(*number)
 	}
-	data, _ = json.Marshal(key, json.OmitZeroStructFields(true)) // decoded strings always encode
+	data, _ = json.Marshal(key, json.OmitZeroStructFields(true)) // cannot fail, because the strings were just decoded
 	var jwk jose.JSONWebKey
 	if err := jwk.UnmarshalJSON(data); err != nil {
 		return idtoken.Key{}, err

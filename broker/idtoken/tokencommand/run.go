@@ -19,14 +19,15 @@ import (
 const AudienceVariable = "PIM_SSH_AUDIENCE"
 
 const (
-	timeout   = time.Minute // after this the command is killed, so that it cannot hang its caller
+	timeout   = time.Minute // the command is killed after this time, so that it cannot hang its caller
 	maxOutput = 64 << 10    // above the token size limit, so that the verifier can report the actual size
 	maxShown  = 500
 )
 
 var errTimeout = errors.New("it did not finish within a minute")
 
-// Run runs the command in the system's shell, and returns the one word that it prints. No error quotes that output.
+// Run runs the command in the system's shell and returns the token, which must be the only word on standard output.
+// Errors never quote standard output.
 func Run(ctx context.Context, command, audience string) (token string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
 	defer cancel()
@@ -55,7 +56,7 @@ func Run(ctx context.Context, command, audience string) (token string, err error
 	return words[0], nil
 }
 
-// capped is a writer that keeps the first maxOutput+1 bytes, and calls full once maxOutput is exceeded.
+// capped is a writer that keeps the first maxOutput+1 bytes, and calls c.full once maxOutput is exceeded.
 type capped struct {
 	data []byte
 	full func()

@@ -13,8 +13,8 @@ import (
 // Recipient is the text that identifies a broker's key in the age header of an encrypted seed.
 type Recipient []byte
 
-// RecipientOf returns the start of the line that age writes for an ssh-ed25519 key: its tag is the first four bytes of
-// the key's SHA-256.
+// RecipientOf returns the start of the header line that age writes for a broker's ssh-ed25519 key. The line identifies
+// the key by the first four bytes of its SHA-256 hash.
 func RecipientOf(broker statement.Key) Recipient {
 	sum := sha256.Sum256(broker.Public().Marshal())
 	return Recipient("\n-> ssh-ed25519 " + base64.RawStdEncoding.EncodeToString(sum[:4]) + " ")

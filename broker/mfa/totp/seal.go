@@ -81,7 +81,7 @@ func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
 	}
 	var s Seed
 	if err := statement.DecodeStrict(plain, &s); err != nil {
-		return Seed{}, errors.New("the decrypted data is not a TOTP secret") // err could quote the secret
+		return Seed{}, errors.New("the decrypted data is not a TOTP secret") // Do not include err, because it could quote the secret.
 	}
 	return s, s.check()
 }

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Authenticator apps expect SHA-1, six digits, and a new code with each step.
+// TOTP parameters. Authenticator apps expect SHA-1, six digits, and a new code every 30 seconds.
 const (
 	Step     = statement.Seconds(30)
 	Bytes    = 20 // length of a seed
@@ -27,7 +27,7 @@ const (
 type Seed struct {
 	V      int              `json:"v"`
 	Person statement.Person `json:"person"` // the owner, so that nobody else can use a copy of the encrypted seed
-	Secret []byte           `json:"seed"`   // its length is Bytes
+	Secret []byte           `json:"seed"`   // always totp.Bytes long
 	// Recovery holds codes such as abcde-fgh23. Each can be used once instead of a TOTP code.
 	Recovery []string `json:"recovery"`
 }
@@ -80,7 +80,7 @@ func (s Seed) URI(issuer string, person statement.Person) (string, error) {
 	return key.URL(), nil
 }
 
-// StepAt is the number of the step at a time: seconds since 1970, divided by Step.
+// StepAt returns the TOTP time step for a time: Unix seconds divided by Step.
 func StepAt(at statement.Time) uint64 { return uint64(max(0, at.Std().Unix())) / uint64(Step) }
 
 // Code returns the six-digit TOTP code for a time step.
@@ -114,5 +114,5 @@ func (s Seed) CheckRecovery(code string) int {
 
 func same(want, code string) bool { return subtle.ConstantTimeCompare([]byte(want), []byte(code)) == 1 }
 
-// String hides the seed wherever it may be printed.
+// String returns a placeholder, so that the secret is never printed by accident.
 func (s Seed) String() string { return "seed" }

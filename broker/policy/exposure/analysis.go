@@ -25,15 +25,15 @@ type role struct {
 	policy.Role
 	doc        *policy.Document
 	name       statement.RoleName
-	requesters []policy.Name // need the role's approvals and MFA
-	active     []policy.Name // preapproved: need neither approval nor MFA
+	requesters []policy.Name // users and groups who need the role's approvals and MFA
+	active     []policy.Name // preapproved users and groups, who need neither approval nor MFA
 }
 
 func (a Analysis) role(name statement.RoleName) role {
 	return a.roleOn(name, policy.Selector{Any: true})
 }
 
-// roleOn returns a role without the eligibility that is limited to other hosts.
+// roleOn returns a role as it applies on the selected hosts, ignoring eligibility that is limited to other hosts.
 func (a Analysis) roleOn(name statement.RoleName, hosts policy.Selector) role {
 	r := role{Role: a.doc.Roles[name], doc: a.doc, name: name}
 	usable := func(all []policy.Eligibility) (names []policy.Name) {
@@ -113,12 +113,13 @@ func (r role) issuersFor(person statement.Person, d demand) (issuers []statement
 // requester is somebody who can make a request that needs the role's approvals.
 type requester struct {
 	name policy.Name
-	// waits is the greatest age at which their request can still become a grant, which limits the fallbacks that apply.
+	// waits is how long this requester's request can wait and still become a grant. That limits which fallback
+	// approvers apply.
 	waits statement.Seconds
 }
 
-// waitsWith returns requester.waits for a token with the given lifetime. It allows for a token that is dated slightly
-// after its request.
+// waitsWith returns how long a request can wait for approval, given the lifetime of the requester's token. It allows
+// for a token that is dated slightly after its request.
 func waitsWith(lasts statement.Seconds) statement.Seconds { return lasts + statement.MaxAhead - 1 }
 
 // providedRequesters returns the directory groups and workload identities that can request the role.
@@ -148,7 +149,7 @@ func (r role) allRequesters() []requester {
 	return all
 }
 
-// longestWait returns the greatest requester.waits, and 0 without requesters.
+// longestWait returns the longest that any of the requesters can wait for approval, or 0 if there are no requesters.
 func longestWait(requesters []requester) (waits statement.Seconds) {
 	for _, r := range requesters {
 		waits = max(waits, r.waits)
@@ -170,7 +171,7 @@ func (r role) approversOf(age statement.Seconds, parts ...policy.Part) (names []
 	return names
 }
 
-// approvalsFrom returns how many of the approvals that parts require could come from the given listed users, for one
+// approvalsFrom returns how many of a quorum's required approvals the given listed users could provide for one
 // requester.
 func (r role) approvalsFrom(people []statement.Person, parts []policy.Part, of requester) int {
 	return policy.Filled(parts, people, func(person statement.Person, part policy.Part) bool {
@@ -187,7 +188,7 @@ func (r role) mostApprovalsFrom(people []statement.Person) (most int) {
 	for _, of := range r.allRequesters() {
 		most = max(most, r.approvalsFrom(people, parts, of))
 		if of.waits >= r.Pending && !slices.Contains(people, statement.Person(of.name)) {
-			break // no other requester allows more
+			break // no other requester could get more approvals
 		}
 	}
 	return most

@@ -22,8 +22,8 @@ func (a Analysis) Pairs(name statement.RoleName) (pairs [][2]statement.IssuerNam
 	return pairs
 }
 
-// Neighbours returns the roles that an issuer could obtain alone on some host of a role, sorted. It returns none if the
-// issuer could obtain that role itself.
+// Neighbours returns the other roles that a compromised identity provider could obtain alone on any of the given role's
+// hosts, sorted. It returns nil if the provider could obtain the given role itself.
 func (a Analysis) Neighbours(name statement.RoleName, issuer statement.IssuerName) (others []statement.RoleName) {
 	r := a.role(name)
 	held := a.controlledWith(issuer)

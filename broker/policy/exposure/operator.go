@@ -22,8 +22,9 @@ const (
 // OperatorKey is what one stolen key of an operator could do, including what its owner may do as a user or a steward.
 // Every such key can block users and revoke grants. A security key is taken to be stolen together with its PIN.
 type OperatorKey struct {
-	Person      statement.Person `json:"person"`
-	SecurityKey bool             `json:"security_key"` // describes the user's security keys if true, and their other keys if false
+	Person statement.Person `json:"person"`
+	// SecurityKey is true if this entry describes the user's security keys, and false if it describes their other keys.
+	SecurityKey bool `json:"security_key"`
 
 	Manages  Management `json:"manages"`
 	Restores bool       `json:"restores"` // can sign a restore without custodians
@@ -34,8 +35,8 @@ type OperatorKey struct {
 	Unblocks       bool `json:"unblocks"` // can unblock other users
 
 	Opens    []statement.RoleName `json:"opens"`    // roles that the key can obtain alone
-	Asks     []statement.RoleName `json:"asks"`     // roles that it can request, but someone else must approve
-	Approves []statement.RoleName `json:"approves"` // roles for which it can give one approval
+	Asks     []statement.RoleName `json:"asks"`     // roles that the key can request, but someone else must approve
+	Approves []statement.RoleName `json:"approves"` // roles for which the key can give one approval
 }
 
 // OperatorKeys returns an entry for each kind of key of each user who is or may become an operator, sorted by user.

@@ -7,13 +7,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Page is what a compromised mobile approval server could do to one role, if it can sign with every passkey: by
-// misusing a tap, or because it substituted its own key at enrolment.
-// The policy does not show whether a passkey is synced, so each is taken to count as a security key.
+// Page describes what a compromised mobile approval server could do to one role. The server is assumed to be able to
+// sign with every passkey, by misusing a user's tap or by substituting its own key at enrolment. The policy does not
+// show whether a passkey is synced, so every passkey is counted as a security key.
 type Page struct {
-	Approves  int                    // how many approvals of one request it could give
-	Revokes   bool                   // it could revoke grants, and with an approver's passkey deny requests
-	OpensWith []statement.IssuerName // providers that could obtain the role with its help, but not alone; sorted
+	Approves  int                    // how many approvals of one request the server could give
+	Revokes   bool                   // the server could revoke grants, and deny requests if an approver has a passkey
+	OpensWith []statement.IssuerName // providers that could obtain the role only with the server's help; sorted
 }
 
 // Page returns what a compromised mobile approval server could do to a role.

@@ -20,7 +20,7 @@ type Provider struct {
 	FakesMFA    bool `json:"fakes_mfa,omitzero"`    // could fake a listed user's MFA for a thief of their key
 }
 
-// issuers are the issuers whose tokens one attacker can sign.
+// issuers is the set of identity providers whose tokens one attacker can sign.
 type issuers []statement.IssuerName
 
 // SharingKeys returns the other issuers whose tokens an issuer's keys can sign, sorted.
@@ -46,14 +46,15 @@ func (a Analysis) controlledWith(name statement.IssuerName) issuers {
 	return append(a.SharingKeys(name), name)
 }
 
-// among returns those of the names that the issuers can sign tokens for.
+// among filters names down to the SSO groups and workload identities that belong to the compromised providers.
 func (held issuers) among(doc *policy.Document, names []policy.Name) []policy.Name {
 	return slices.DeleteFunc(slices.Clone(names), func(n policy.Name) bool {
 		return !slices.Contains(held, doc.IssuerOf(n))
 	})
 }
 
-// Providers returns what each issuer could do to a role, if the role depends on it or it could do anything.
+// Providers returns what each identity provider could do to a role if compromised. It omits providers that could do
+// nothing, unless the role depends on them.
 func (a Analysis) Providers(name statement.RoleName) map[statement.IssuerName]Provider {
 	r := a.role(name)
 	depends := a.doc.Exposure(name)
@@ -78,8 +79,8 @@ func (a Analysis) RequestsAs(name statement.RoleName, issuer statement.IssuerNam
 	return a.controlledWith(issuer).among(a.doc, slices.Concat(r.requesters, r.active))
 }
 
-// exposureTo returns what an attacker who controls the issuers could do to the role. waits is the longestWait of all
-// its requesters.
+// exposureTo returns what an attacker who controls the given identity providers could do to the role. The last argument
+// is the result of longestWait for all of the role's requesters.
 func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 	p.Opens = r.opensFor(held)
 	p.Asks = p.Opens || len(r.requestersOf(held)) > 0
@@ -130,8 +131,8 @@ func (r role) partsBeyond(held issuers, age statement.Seconds) []policy.Part {
 // Auditor is how a compromised identity provider could become an auditor with nobody's help.
 type Auditor struct {
 	Issuer statement.IssuerName `json:"issuer"`
-	Groups []policy.Name        `json:"groups,omitempty"` // its groups that the policy lists as auditors
-	Roles  []statement.RoleName `json:"roles,omitempty"`  // admin roles that it could obtain
+	Groups []policy.Name        `json:"groups,omitempty"` // the provider's groups that the policy lists as auditors
+	Roles  []statement.RoleName `json:"roles,omitempty"`  // admin roles that the provider could obtain
 }
 
 // Auditors returns the issuers that could act as auditors, sorted.

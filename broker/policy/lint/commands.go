@@ -69,7 +69,8 @@ func PatternWarning(p policy.Pattern) string {
 	return p.Warning()
 }
 
-// envGives is givesEverything for env: some variables, such as LD_PRELOAD, make any program do anything.
+// envGives explains how a sudo rule for env allows any command, or returns "". Some variables, such as LD_PRELOAD, can
+// make any program do anything.
 func envGives(args []string) string {
 	for i, arg := range args {
 		name, _, assigns := strings.Cut(arg, "=")
@@ -93,7 +94,8 @@ var systemctlVerbs = strings.Fields("start stop restart try-restart reload reloa
 // systemctlOptions are the options that are harmless with systemctlVerbs.
 var systemctlOptions = strings.Fields("--no-pager --quiet --now --no-block --full --all")
 
-// systemctlGives is givesEverything for systemctl: a rule must name a harmless verb and exact units.
+// systemctlGives explains how a sudo rule for systemctl allows any command, or returns "". A safe rule names a harmless
+// verb and exact units.
 func systemctlGives(args []string) string {
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
 		return slices.Contains(systemctlOptions, arg)

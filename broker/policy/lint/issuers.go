@@ -118,7 +118,7 @@ func (l *linter) machines(used []policy.Name) {
 		if !slices.Contains(used, policy.Name(name)) {
 			l.warn(path, "is not used: list it in a role or a pool, or remove it")
 		}
-		token := fmt.Sprintf("%s %q", m.Issuer, m.Claims) // fmt sorts a map
+		token := fmt.Sprintf("%s %q", m.Issuer, m.Claims) // fmt prints maps in sorted order, so equal claims give equal text
 		if other, same := firstWith[token]; same {
 			l.warn(below(path, "claims"), "are the same as those of %s, so a job can act as either: add a claim that "+
 				"tells them apart", other)

@@ -8,9 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RefusedBySSH reports whether ssh refuses an account on its command line. Since OpenSSH 9.6, and in older ones that
-// distributions patched, it refuses the shell's special characters there. Of those an account can have only the
-// apostrophe. Such an account stays valid, because signed policies have it and a User line in ssh_config still works.
+// RefusedBySSH reports whether ssh refuses an account name on its command line. OpenSSH 9.6 and patched older versions
+// refuse shell metacharacters there. The apostrophe is the only such character that an account name can contain. The
+// account stays valid, because signed policies already contain such names and a User line in ssh_config still works.
 func RefusedBySSH(account statement.Account) bool { return strings.Contains(string(account), "'") }
 
 // logins warns of login accounts whose names ssh refuses. Accounts that are only sudo targets are not affected.

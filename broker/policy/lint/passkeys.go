@@ -21,7 +21,7 @@ func (l *linter) passkeys(path []string, name statement.RoleName) {
 		l.warn(path, "lets %s and the mobile approval server together obtain this role without any user's SSH key: "+
 			"require a listed user's approval that no passkey can give", issuer)
 	}
-	// With one approval there is no lower setting that still allows passkeys, so there is no warning.
+	// Do not warn if the role needs only one approval, because no lower setting would still allow passkeys.
 	if slots := policy.Slots(role.Quorum()); slots > 1 && role.Passkeys == slots {
 		l.warn(path, "allows all %d approvals by passkey, so a compromised mobile approval server could give "+
 			"all of them: set it to %d", slots, slots-1)

@@ -8,10 +8,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// UnpinnedKeys returns, sorted, the operator keys whose earlier signatures the next revision would not accept, and that
-// have not been pinned since. Such a key either no longer belongs to an operator or now needs stronger MFA.
+// UnpinnedKeys returns the operator keys whose earlier signatures need pinning, sorted. The next revision would not
+// accept those signatures, because the key no longer belongs to an operator or now needs stronger MFA. Keys that have
+// been pinned since are left out.
 func UnpinnedKeys(chain policy.Chain, next *policy.Document) []statement.Key {
-	weakest := map[statement.Key]statement.Signer{} // the weakest signature of each key that was accepted
+	weakest := map[statement.Key]statement.Signer{} // for each key, the weakest kind of signature that was accepted
 	for _, span := range chain.Spans(1, policy.TopicAdmins, policy.TopicPins) {
 		doc, _ := chain.At(span.Last)
 		for key := range doc.Pins {

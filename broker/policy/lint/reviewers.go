@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// reviewersSubjects warns of listed users who have no subject at an identity provider. They could be the same human as
-// any of its SSO users, so they can neither review those users nor be reviewed by them.
+// reviewersSubjects warns of listed users who have no subject at an identity provider. Such a user could be the same
+// human as any of that provider's SSO users, so neither can review the other.
 func (l *linter) reviewersSubjects() {
 	reviewers, reviewed := l.namesInReviews()
 	for _, issuer := range slices.Sorted(maps.Keys(l.doc.Issuers)) {

@@ -14,7 +14,7 @@ import (
 // Level says how much harm the holder of a role can do.
 type Level string
 
-// The levels.
+// The risk levels of a role.
 const (
 	High   Level = "high"   // root, or control of the fleet
 	Medium Level = "medium" // everything that some account or group can do
@@ -93,7 +93,8 @@ func startsPager(command policy.Command) bool {
 	return !slices.Contains(words, "--no-pager") && (program == "journalctl" || (program == "systemctl" && slices.ContainsFunc(words, prints)))
 }
 
-// sharedWithRoot returns one of the accounts, and a role whose holders become root from it on the same hosts.
+// sharedWithRoot looks for a role that gives root through sudo from one of the given accounts, on the same hosts. It
+// returns the account and that role.
 func sharedWithRoot(doc *policy.Document, role policy.Role, accounts []statement.Account) (statement.Account, statement.RoleName) {
 	found := map[statement.RoleName]statement.Account{}
 	for name, other := range doc.Roles {

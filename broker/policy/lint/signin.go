@@ -42,8 +42,8 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 	l.partialReview(below(path, "review"), role)
 }
 
-// untrustedOpeners warns of a role that one provider could obtain alone although Check does not require trusts for it,
-// because the policy lists that provider's keys under more than one name.
+// untrustedOpeners warns if one identity provider could obtain a role alone, but is missing from the role's "trusts"
+// list. Check misses this case when the policy lists the provider's keys under more than one name.
 func (l *linter) untrustedOpeners(path []string, name statement.RoleName) {
 	providers := l.exposure.Providers(name)
 	for _, issuer := range slices.Sorted(maps.Keys(providers)) {
@@ -75,7 +75,8 @@ func (l *linter) partialReview(path []string, role policy.Role) {
 	}
 }
 
-// openersOf returns the issuers that Check requires in a role's trusts, sorted.
+// openersOf returns the identity providers that could obtain a role alone, sorted. Check requires them in the role's
+// "trusts" list.
 func openersOf(doc *policy.Document, name statement.RoleName) []statement.IssuerName {
 	exposure := doc.Exposure(name)
 	maps.DeleteFunc(exposure, func(_ statement.IssuerName, e policy.Exposure) bool { return !e.Opens })

@@ -35,7 +35,7 @@ type source struct {
 	openers []statement.IssuerName // issuers that could obtain the role alone
 }
 
-// weaker reports whether the role needs fewer approvals than the other, or as many and a weaker factor.
+// weaker reports whether the role needs fewer approvals than the other role, or the same number and weaker MFA.
 func (g source) weaker(than source) bool {
 	return g.slots < than.slots || (g.slots == than.slots && than.factor.StrongerThan(g.factor))
 }
@@ -65,7 +65,7 @@ func (g source) requirement() string {
 	return needs
 }
 
-// maxOverlaps limits the warnings about pairs of roles. When there are more than this, they have a common cause.
+// maxOverlaps limits the number of warnings about pairs of roles. That many warnings would have a common cause.
 const maxOverlaps = 100
 
 // weakerRoles warns if users can bypass a strict role through another that gives the same access on some of the same
@@ -75,7 +75,7 @@ func (l *linter) weakerRoles() {
 	providers := sources(l.doc)
 	reported := map[[2]statement.RoleName]bool{}
 	for _, p := range slices.SortedFunc(maps.Keys(providers), comparePrivileges) {
-		// A role that allows all commands as the account, or a login to it, also gives p.
+		// A role that allows all commands as the account, or a login to the account, also gives this privilege.
 		all := slices.Concat(providers[p], providers[privilege{p.account, policy.All}], providers[privilege{p.account, ""}])
 		for _, weak := range all {
 			l.weakerRole(p, weak, providers[p], reported)

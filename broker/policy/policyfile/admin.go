@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// adminField is the row of admin in roleFields.
+// adminField is the roleFields entry for a role's "admin" key.
 var adminField = roleField{
 	key: "admin",
 	read: func(r *reader, n ast.Node, role *policy.Role) {

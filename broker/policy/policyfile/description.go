@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// descriptionField is the row of description in roleFields. changes.descriptions reports its changes.
+// descriptionField is the roleFields entry for a role's "description" key. Changes to it are reported by
+// changes.descriptions.
 var descriptionField = roleField{
 	key:   "description",
 	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Description, _ = r.text(n, "description") },

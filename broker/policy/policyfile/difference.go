@@ -38,7 +38,7 @@ type layout int
 const (
 	inFull layout = iota
 	shortened
-	ranked // in full, the most dangerous change first
+	ranked // like inFull, but with the most dangerous change first
 )
 
 func compare(old, new *policy.Document, how layout) *changes {
@@ -110,7 +110,7 @@ func compare(old, new *policy.Document, how layout) *changes {
 		}
 	}
 
-	c.descriptions() // last, because an alert shows only the first few lines
+	c.descriptions() // descriptions come last, because an alert shows only the first few lines
 	return c
 }
 
@@ -118,7 +118,7 @@ func compare(old, new *policy.Document, how layout) *changes {
 type changes struct {
 	old, new     *policy.Document
 	lines        []string
-	dangers      map[string]danger // the rank of each line that has one; nil unless the layout is ranked
+	dangers      map[string]danger // how dangerous each line's change is; nil except in the "ranked" layout
 	fields       []roleField
 	memberCache  map[memberKey][]string
 	changedCache map[[2]string][2][]string
@@ -238,7 +238,7 @@ func (c *changes) broker(name statement.BrokerName) {
 	}
 }
 
-// removedAndAdded returns the members that only before has, and those that only after has, both sorted.
+// removedAndAdded compares two lists, and returns the removed and the added members, both sorted.
 func removedAndAdded[T cmp.Ordered](before, after []T) (removed, added []T) {
 	before = slices.Sorted(slices.Values(before))
 	after = slices.Sorted(slices.Values(after))
@@ -353,7 +353,7 @@ func custodianQuorum(b *policy.Breakglass) string {
 	return fmt.Sprintf("%d of %d", b.Needed, len(b.Custodians))
 }
 
-// pins describes the new pins only: those of the old revision stay in force.
+// pins reports only newly pinned keys. The old revision's pins stay in force, so they are never reported as removed.
 func (c *changes) pins() {
 	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
 		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// danger orders the lines of a difference for readers who see only the first few.
+// danger ranks the changes between two revisions, so that readers who see only the first few lines see the worst
+// changes.
 type danger int
 
 const (
@@ -29,7 +30,7 @@ func DifferenceForAlert(old, new *policy.Document, byDanger bool) []string {
 	return c.lines
 }
 
-// rankFrom ranks the lines from an index on, unless they already have a rank.
+// rankFrom assigns a danger level to c.lines[start:], except for lines that already have a level.
 func (c *changes) rankFrom(start int, d danger) {
 	if !c.needsRank(start) {
 		return
@@ -39,14 +40,15 @@ func (c *changes) rankFrom(start int, d danger) {
 	}
 }
 
-// rankRole is rankFrom for the lines of a role, if that role leads to root.
+// rankRole assigns a danger level to the lines about a role, if that role leads to root.
 func (c *changes) rankRole(start int, name statement.RoleName, d danger) {
 	if c.needsRank(start) && lint.RiskOf(c.new, name).Level == lint.High {
 		c.rankFrom(start, d)
 	}
 }
 
-// rankUser ranks the lines of a user who is an admin: whoever holds an admin's new key is that admin.
+// rankUser marks the lines about a user as dangerous if the user is an admin, because whoever holds an admin's new key
+// can act as that admin.
 func (c *changes) rankUser(start int, user statement.Person) {
 	if c.needsRank(start) && (c.new.Steward(user) || c.new.MayBe(statement.Operator, user) || c.new.MayBe(statement.Auditor, user)) {
 		c.rankFrom(start, changesControl)

@@ -28,7 +28,8 @@ func (c *changes) eligibility(role statement.RoleName) {
 	}
 }
 
-// addRight reports a new right. In the short form, it extends the last line if that gives the same right.
+// addRight reports that a user gained a right. In the short layout, the user is added to the previous line if that line
+// reports the same right.
 func (c *changes) addRight(who, right string) {
 	right += when(isSignedIn(who), widening)
 	if c.short && c.lastRight == right && c.lastRightEnd == len(c.lines) {
@@ -41,7 +42,7 @@ func (c *changes) addRight(who, right string) {
 	c.lastRightEnd = len(c.lines)
 }
 
-// right says who may do something: names without limits, and eligibilities with dates or hosts.
+// right lists who has a right to a role, either without limits or limited to certain dates or hosts.
 type right struct {
 	names         []policy.Name
 	eligibilities []policy.Eligibility
@@ -71,8 +72,8 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 	c.lines = append(c.lines, lost...)
 }
 
-// boundsOf returns the date and host limits on a user's right. If the user has an unlimited right, the result has only
-// the element "", because that right covers all the others.
+// boundsOf returns the date and host limits on a user's right. If the user also has the right without limits, it
+// returns a single empty string, because the limits are then irrelevant.
 func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[string][]string,
 	person string) []string {
 	_, free := slices.BinarySearch(c.members(d, names), person)

@@ -43,8 +43,8 @@ func (c *changes) issuers() {
 	}
 }
 
-// tokenChange reports changes to the token settings of one identity provider or workload identity. If that is new, only
-// its first line is marked as widening access.
+// tokenChange reports changes to the token settings of one identity provider or workload identity. For a newly added
+// provider or workload, only the first line is marked as widening access.
 type tokenChange struct {
 	*changes
 	what  string // the subject of each line, such as "identity provider corp"
@@ -55,8 +55,8 @@ func (c tokenChange) say(widens bool, format string, args ...any) {
 	c.addMarked(widens && !c.isNew, "%s %s", c.what, fmt.Sprintf(format, args...))
 }
 
-// value reports a changed setting with format, or a removed one with gone. Any new value is marked as widening access,
-// because it can admit different users.
+// value reports a change to a setting. The first argument is the message format for a new value, and the second is the
+// message for a removed setting. Any new value is marked as widening access, because it can admit different users.
 func (c tokenChange) value(format, gone, before, after string) {
 	switch {
 	case before == after:

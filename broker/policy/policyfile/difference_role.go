@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// roleChange is one role in two revisions. For a new role, before is the zero Role.
+// roleChange holds one role as it is in two revisions. For a new role, the "before" field is the zero Role.
 type roleChange struct {
 	*changes
 	name          statement.RoleName
@@ -48,8 +48,8 @@ func (c *changes) role(name statement.RoleName) (verb string) {
 	return "adds"
 }
 
-// value reports a change in the text that describe returns for the role. It uses format for the new text, or gone if
-// the new text is empty.
+// value reports a change to the role setting that the callback describes. The first argument is the message format for
+// a new value, and the second is the message for a removed setting.
 func (c roleChange) value(format, gone string, describe func(policy.Role) string) {
 	c.texts(format, gone, describe(c.before), describe(c.after))
 }
@@ -208,7 +208,8 @@ func describeOpeningKeys(d *policy.Document, r policy.Role) string {
 	switch {
 	case !r.NeedsNoApproval():
 		return ""
-	case r.NeedsTouch() && len(signedInNames(d, r.RequesterNames(), "")) > 0: // Check allows no directory group here
+	// These requesters must be workload identities, because Check allows no SSO group in such a role.
+	case r.NeedsTouch() && len(signedInNames(d, r.RequesterNames(), "")) > 0:
 		return "a workload identity's token, or a user's security key with a touch"
 	case r.NeedsTouch():
 		return "a security key with a touch only"

@@ -42,7 +42,8 @@ func NewEditor(name string, text []byte) *Editor {
 	return e
 }
 
-// Text returns the changed file in UTF-8 with LF. The caller parses it, to check the policy's rules.
+// Text returns the edited file as UTF-8 with LF line endings. The caller must parse the result to check the policy's
+// rules.
 func (e *Editor) Text() ([]byte, error) {
 	e.apply()
 	return []byte(e.text), e.err
@@ -59,7 +60,7 @@ func (e *Editor) load(data []byte) {
 		return
 	}
 
-	e.text = string(text.Decode(data)) // r.Source has spaces instead of tabs
+	e.text = string(text.Decode(data)) // r.Source cannot be used, because its tabs were replaced with spaces
 	e.root = root
 	e.spans = map[*token.Token]span{}
 	e.end = len(e.text)
@@ -122,7 +123,7 @@ func (e *Editor) find(path ...string) ast.Node {
 // collection is a list or a mapping.
 type collection struct {
 	items       []ast.Node
-	open, close *token.Token // the brackets; close is nil if each item has its own lines
+	open, close *token.Token // the bracket tokens; the closing token is nil in YAML's block style
 }
 
 func collectionOf(n ast.Node) collection {

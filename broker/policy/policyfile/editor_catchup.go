@@ -10,9 +10,8 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// CatchUp edits a file that contains the policy doc so that it contains next. It touches only the values that differ.
-// The caller must check the result, because a changed value can also change the default of a key that the file leaves
-// out.
+// CatchUp edits the file from one revision of the policy (doc) to the next, touching only the values that differ. The
+// caller must check the result, because a changed value can also change the default of a key that the file leaves out.
 func (e *Editor) CatchUp(doc, next *policy.Document) {
 	treeOf := func(d *policy.Document) ast.Node { return newReader(e.name).Parse([]byte(Write(d))) }
 	e.catchUpMapping(treeOf(doc), treeOf(next), nil)
@@ -27,7 +26,7 @@ func (e *Editor) catchUpValue(old, next ast.Node, path []string) {
 		e.catchUpMapping(old, next, path)
 	case isSameType && next.Type() == ast.SequenceType:
 		e.catchUpList(own, next)
-	case own == nil && isBlockMapping(next): // such as a new role, which gets a line for each key
+	case own == nil && isBlockMapping(next): // a new mapping, such as a role, gets one line for each key
 		e.catchUpMapping(nil, next, path)
 	default:
 		e.Set(oneLine(next), path...)
@@ -60,7 +59,7 @@ func (e *Editor) catchUpMapping(old, next ast.Node, path []string) {
 	}
 }
 
-// catchUpList changes the file's list to match next. Items that are in both keep their comments.
+// catchUpList changes a list in the file to match the next revision's list. Items that are in both keep their comments.
 func (e *Editor) catchUpList(own, next ast.Node) {
 	items := collectionOf(own).items
 	var written, added []string

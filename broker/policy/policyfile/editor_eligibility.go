@@ -21,7 +21,7 @@ func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName
 	for _, key := range []string{"eligible", "active"} {
 		list := nodeAt(settings, key)
 		items := collectionOf(list).items
-		var removed []policy.GroupName // also holds the names of users
+		var removed []policy.GroupName // names of removed groups and users
 		var added []string
 		for _, item := range slices.Backward(items) {
 			name := policy.GroupName(nameOf(item).GetToken().Value)
@@ -55,7 +55,8 @@ func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName
 	return slices.Compact(replaced)
 }
 
-// appendCopies appends the text of a group's item for each user, with the same dates, unless the list has it already.
+// appendCopies expands a group's eligibility item into one item per user, with the same dates, and appends their text.
+// It skips users whom the list already covers.
 func (e *Editor) appendCopies(copies []string, item ast.Node, people []statement.Person, list []ast.Node) []string {
 	whole := e.spanOf(item)
 	name := e.spanOf(nameOf(item))
@@ -71,7 +72,7 @@ func (e *Editor) appendCopies(copies []string, item ast.Node, people []statement
 	return copies
 }
 
-// mentions counts the items of lists that name a group, including those whose removal is still queued.
+// mentions counts how often a group is named in the file's lists, including items whose removal is still queued.
 func (e *Editor) mentions(group policy.GroupName) (n int) {
 	for _, list := range listsOfPeople(e.root) {
 		for _, item := range collectionOf(list).items {

@@ -97,7 +97,7 @@ func (e *Editor) RemovePerson(person statement.Person) {
 	}
 }
 
-// AddBeside adds person to every list that contains other without date or host limits.
+// AddBeside adds a user to every list in which another user appears without date or host limits.
 func (e *Editor) AddBeside(person, other statement.Person) {
 	isOther := func(item ast.Node) bool {
 		isUnlimited := item.Type() == ast.StringType || len(collectionOf(item).items) == 1 // NAME or {who: NAME}
@@ -128,7 +128,7 @@ func listsOfPeople(root ast.Node) []ast.Node {
 	return lists
 }
 
-// nameOf returns the NAME of the items NAME, NAME: … and {who: NAME, …}.
+// nameOf returns the NAME node of an item that is written as "NAME", "NAME: …" or "{who: NAME, …}".
 func nameOf(item ast.Node) ast.Node {
 	if pair, is := item.(*ast.MappingValueNode); is {
 		return pair.Key

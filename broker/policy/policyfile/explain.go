@@ -13,12 +13,12 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Checker is who can check a rule.
+// Checker says who can enforce one of a role's rules.
 type Checker string
 
 // The closed set of checkers. A rule that only brokers check holds as long as the brokers are honest.
 const (
-	Everybody   Checker = "everybody" // brokers, hosts and auditors, from signed bytes
+	Everybody   Checker = "everybody" // brokers, hosts and auditors can all check the rule from signed messages
 	OnlyBrokers Checker = "brokers"
 )
 
@@ -43,7 +43,7 @@ type Query struct {
 	Asked      statement.Time // when the request was made; zero means Now
 	FormatTime func(t, now statement.Time) string
 
-	supposed bool // the SSO session is assumed; see Supposing
+	supposed bool // true if the SSO session is hypothetical; see Supposing
 }
 
 // Role returns the role that the query is about.
@@ -83,12 +83,12 @@ func Gives(role policy.Role) []string {
 	return lines
 }
 
-// says returns a rule with those of the lines that are not empty.
+// says builds a Rule from the given lines, dropping empty lines.
 func says(lines ...string) Rule {
 	return Rule{Lines: withoutEmpty(lines...)}
 }
 
-// each returns one line for each item.
+// each returns one line per item, with the prefix in front.
 func each[T ~string](prefix string, items []T) []string {
 	lines := texts(items)
 	for i := range lines {

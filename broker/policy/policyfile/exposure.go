@@ -22,7 +22,8 @@ type Exposure struct {
 // NoExposure is the text for a role that has no ExposureLines, in a policy that has identity providers.
 const NoExposure = "a compromised identity provider could do nothing"
 
-// Exposures returns what each provider that a role depends on could do to it from now on, sorted by issuer.
+// Exposures returns what each identity provider could do to a role if compromised, sorted by provider. It covers the
+// providers that the role depends on, and ignores expired eligibility.
 func Exposures(doc *policy.Document, name statement.RoleName, now statement.Time) (all []Exposure) {
 	a := exposure.Of(doc, now)
 	byIssuer := a.Providers(name)
@@ -38,8 +39,8 @@ func Exposures(doc *policy.Document, name statement.RoleName, now statement.Time
 	return all
 }
 
-// ExposureLines returns the sentences of Exposures and IndirectExposures, and those about auditors and pools that
-// concern the role.
+// ExposureLines returns sentences that describe what compromised identity providers could do to a role. They come from
+// Exposures and IndirectExposures, and from the auditor and pool exposures that involve the role.
 func ExposureLines(doc *policy.Document, name statement.RoleName, now statement.Time) (lines []string) {
 	for _, e := range Exposures(doc, name, now) {
 		lines = append(lines, e.Text)
@@ -62,7 +63,7 @@ func ExposureLines(doc *policy.Document, name statement.RoleName, now statement.
 	return lines
 }
 
-// compromised returns the subject of a sentence about an issuer.
+// compromised returns the start of a sentence about an identity provider, such as "a compromised corp".
 func compromised(a exposure.Analysis, issuer statement.IssuerName) string {
 	others := a.SharingKeys(issuer)
 	return "a compromised " + string(issuer) + when(len(others) > 0, ", whose keys also sign for "+list(others)+",")
@@ -140,8 +141,8 @@ func someRoles(roles []statement.RoleName) string {
 	return theRoles(roles)
 }
 
-// signedInNames describes the workload identities and directory groups among names, sorted. They appear as "workload
-// identity deploy" and as prefix followed by the group.
+// signedInNames describes the workload identities and SSO groups in a list of names, sorted. A workload appears as
+// "workload identity NAME", and a group as its name with the given prefix.
 func signedInNames(doc *policy.Document, names []policy.Name, prefix string) []string {
 	words := each(prefix, policy.DirectoryGroups(names))
 	for _, name := range names {

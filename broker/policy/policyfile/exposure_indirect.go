@@ -39,7 +39,8 @@ func IndirectExposures(doc *policy.Document, name statement.RoleName, now statem
 	return all
 }
 
-// sharedAccess describes the worst that the holder of other can do with the accounts and groups of role, or returns "".
+// sharedAccess describes the worst that a holder of the second role can do with the first role's accounts and groups,
+// or returns "".
 func sharedAccess(role, other policy.Role) string {
 	if lint.GivesRoot(other) {
 		return "become root"

@@ -31,8 +31,8 @@ type OperatorLine struct {
 	rank      int
 }
 
-// OperatorLines summarises OperatorExposures, the worst first. Each sentence appears once, and those about a security
-// key leave out what its owner's key files could do too.
+// OperatorLines summarises OperatorExposures, worst first, with each sentence appearing once. Sentences about a
+// security key omit whatever the same user's ordinary keys could also do.
 func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLine) {
 	keyFiles := map[statement.Person]exposure.OperatorKey{}
 	for _, o := range exposure.Of(doc, now).OperatorKeys() {
@@ -49,8 +49,9 @@ func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLi
 	return lines
 }
 
-// operatorKeyTexts says what a key could do beyond a weaker key of the same user, which may be the zero value. Each
-// kind of sentence has a fixed index, the worst first, and is "" if it does not apply.
+// operatorKeyTexts describes what a stolen key could do that the same user's weaker key could not. The weaker key may
+// be the zero value. Each kind of sentence has a fixed index in the result, worst first, and is "" if it does not
+// apply.
 func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []string {
 	could := func(joint string, actions ...string) string {
 		key := "any stolen key"

@@ -12,12 +12,12 @@ import (
 type PageExposure struct {
 	Role      statement.RoleName     `json:"role"`
 	Approvals int                    `json:"approvals"`  // how many approvals the role needs
-	Passkeys  int                    `json:"passkeys"`   // how many of them the role accepts by passkey
-	OpensWith []statement.IssuerName `json:"opens_with"` // providers that could obtain the role with it, but not alone
-	Lines     []string               `json:"says"`       // sentences about the approvals that it could give
+	Passkeys  int                    `json:"passkeys"`   // how many approvals the role accepts by passkey
+	OpensWith []statement.IssuerName `json:"opens_with"` // providers that could obtain the role only with the server's help
+	Lines     []string               `json:"says"`       // sentences about the approvals that the server could give
 
-	Approves int  `json:"approves"` // how many approvals it could give with the passkeys that the policy lists
-	Revokes  bool `json:"revokes"`  // see PageDenies
+	Approves int  `json:"approves"` // how many approvals the server could give with the listed passkeys
+	Revokes  bool `json:"revokes"`  // the server could deny or revoke as a user who has a passkey
 }
 
 const pageCould = "a compromised mobile approval server could "

@@ -41,7 +41,7 @@ func NewlyGrantOnly(old, new *policy.Document) []string {
 			"see pim-hostd doctor")
 }
 
-// isWithin reports whether other surely selects every host that s does.
+// isWithin reports whether every host that the first selector selects is certain to be selected by the second.
 func isWithin(s, other policy.Selector) bool {
 	if s.Any || other.Any {
 		return other.Any

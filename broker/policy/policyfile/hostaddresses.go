@@ -19,7 +19,8 @@ func (r *reader) hostAddresses(n ast.Node) map[statement.HostName][]string {
 
 // SetHostAddresses replaces a host's entry in host_addresses. Without addresses it removes the entry.
 func (e *Editor) SetHostAddresses(current *policy.Document, name statement.HostName, addresses []string) {
-	if e.find("host_addresses") == nil { // a file with this key inherits no addresses, so copy them in first
+	// Copy in the current addresses first, because a file that has host_addresses no longer inherits them.
+	if e.find("host_addresses") == nil {
 		for _, host := range keysOfBoth(current.HostAddresses, nil) {
 			e.Set(flowList(signed, current.HostAddresses[host]), "host_addresses", string(host))
 		}

@@ -58,7 +58,7 @@ func (y *yamlText) hostLabels(doc *policy.Document) {
 	}
 }
 
-// SetHostLabels changes the file's host_labels from those of doc to those of next. Entries for unchanged hosts are
+// SetHostLabels updates the file's host_labels from one revision (doc) to the next. Entries for unchanged hosts are
 // kept.
 func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 	before := doc.LabelsByHost()
@@ -87,7 +87,8 @@ func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 	e.change(e.find("host_labels"), hasNoHosts, added...)
 }
 
-// hostLabels adds one line for all hosts with the same change. It names every host, so that none can hide among many.
+// hostLabels reports label changes, with one line for all hosts that have the same change. Every host is named, so that
+// one host's change cannot be hidden among many.
 func (c *changes) hostLabels() {
 	before := c.old.LabelsByHost()
 	after := c.new.LabelsByHost()

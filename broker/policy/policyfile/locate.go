@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-// locate returns the position in the file of a problem's path: that of the value if it is a scalar, and otherwise that
-// of its key. If the file has only part of the path, it returns the position of the last step that exists.
+// locate returns the position in the file for a problem's path. That is the value's position if the value is a scalar,
+// and otherwise the key's. If the file has only part of the path, the last step that exists is used.
 func locate(root ast.Node, path []string) yamlfile.Place {
 	found := yamlfile.PlaceOf(root)
 	node := root

@@ -17,12 +17,13 @@ type field struct {
 	read     func(value ast.Node)
 }
 
-// fieldOf returns a field whose value is read by read.
+// fieldOf returns a field whose value is decoded by the given function.
 func fieldOf[T any](name string, required bool, into *T, read func(ast.Node) T) field {
 	return field{name, required, func(n ast.Node) { *into = read(n) }}
 }
 
-// scalarField returns a field of a common type, such as a duration. read gets the key's name for its error messages.
+// scalarField returns a field of a common type, such as a duration. The callback receives the key's name for its error
+// messages.
 func scalarField[T any](name string, required bool, into *T, read func(ast.Node, string) T) field {
 	return field{name, required, func(n ast.Node) { *into = read(n, name) }}
 }
@@ -49,7 +50,7 @@ var whereFrom = map[string]string{
 }
 
 // object reads a mapping with a fixed set of keys. It reports unknown, repeated and missing required keys. It also
-// refuses the keys listed in later, which are reserved for future releases.
+// refuses the keys in the "later" argument, which are reserved for future releases.
 func (r *reader) object(n ast.Node, what string, later []string, fields ...field) {
 	pairs, ok := r.Pairs(n, what)
 	if !ok {
@@ -155,7 +156,7 @@ func (r *reader) number(n ast.Node, what string) int {
 	return value
 }
 
-// mapField is a mapping from names to values, such as roles. It reports and skips an invalid name.
+// mapField returns a field whose value maps names to values, such as "roles". Invalid names are reported and skipped.
 func mapField[K comparable, V any](r *reader, name string, required bool, into *map[K]V, parse func(string) (K, error),
 	read func(yamlfile.Pair) V) field {
 	return field{name, required, func(n ast.Node) {
@@ -172,7 +173,8 @@ func mapField[K comparable, V any](r *reader, name string, required bool, into *
 	}}
 }
 
-// oneOf reads a string, and reports an error if it is not in words. The caller must pass at least two words.
+// oneOf reads a string, and reports an error unless it is one of the given choices. The caller must pass at least two
+// choices.
 func oneOf[T ~string](r *reader, n ast.Node, what string, words ...T) T {
 	written, is := r.text(n, what)
 	if is && !slices.Contains(words, T(written)) {

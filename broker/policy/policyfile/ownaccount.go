@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ownAccountField is the row of own_account in roleFields.
+// ownAccountField is the roleFields entry for a role's "own_account" key.
 var ownAccountField = roleField{
 	key: "own_account",
 	read: func(r *reader, n ast.Node, role *policy.Role) {

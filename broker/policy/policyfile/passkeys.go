@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// passkeysField is the row of passkeys in roleFields.
+// passkeysField is the roleFields entry for a role's "passkeys" key.
 var passkeysField = roleField{
 	key:   "passkeys",
 	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Passkeys = r.number(n, "passkeys") },
@@ -57,7 +57,7 @@ func ParsePasskey(written string) (PublicKey, error) {
 	return PublicKey{Key: key, Comment: comment}, nil
 }
 
-// splitKey returns the first two words of a key's line, and the rest.
+// splitKey splits a public key's line into the key (the first two words) and its comment.
 func splitKey(written string) (key statement.Key, comment string) {
 	words := strings.Fields(written)
 	n := min(2, len(words))

@@ -23,8 +23,8 @@ type File struct {
 	Notes    Errors            // informational: how ambiguous values were interpreted
 	Joined   Errors            // warnings about single values that were probably meant as two
 
-	HasLifetime   bool // the file has the key expires
-	HasHostLabels bool // the file has the key host_labels, even if the list is empty; see Next
+	HasLifetime   bool // the file has an "expires" key
+	HasHostLabels bool // the file has a "host_labels" key, even if the list is empty; see File.Next
 }
 
 // Error is one problem in a file.
@@ -65,7 +65,8 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 	return file, root, nil
 }
 
-// ParseWarned is Parse, and also returns File.Joined and the warnings of package lint, with their places in the file.
+// ParseWarned is like Parse, but also returns warnings with their positions in the file. They come from File.Joined and
+// package lint.
 func ParseWarned(name string, text []byte, now statement.Time) (File, Errors, error) {
 	file, root, err := parse(name, text)
 	if err != nil {

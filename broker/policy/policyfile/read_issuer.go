@@ -126,7 +126,7 @@ func (r *reader) factorClaims(n ast.Node) map[string][]string {
 	return claims
 }
 
-// since reads the key since, and reports whether the login time comes from the iat claim instead of auth_time.
+// since reads the "since" key, and reports whether the login time comes from the iat claim instead of auth_time.
 func (r *reader) since(n ast.Node) bool {
 	return oneOf(r, n, "since", "auth_time", "iat") == "iat"
 }

@@ -112,8 +112,8 @@ func setDefaultAccounts(d *policy.Document) {
 	}
 }
 
-// keyFrom wraps parseKey. If the value is still the placeholder from a new policy file, the error tells the user to
-// replace it with source.
+// keyFrom returns a key parser that also detects the placeholder from a new policy file. The argument tells the user,
+// in the error message, what to put there instead.
 func keyFrom(source string) func(string) (statement.Key, error) {
 	return func(written string) (statement.Key, error) {
 		if strings.HasSuffix(written, " …") {
@@ -195,7 +195,7 @@ func (r *reader) broker(e yamlfile.Pair) policy.Broker {
 	return one
 }
 
-// console accepts only "refuse".
+// console reads the "console" key, whose only valid value is "refuse".
 func (r *reader) console(n ast.Node) policy.ConsoleMode {
 	written, is := r.text(n, "console")
 	if is && policy.ConsoleMode(written) != policy.ConsoleRefuses {
@@ -232,7 +232,8 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 				if rule.HasDuration() {
 					set.Threshold = int(r.duration(n, "threshold"))
 				} else if slices.Contains(policy.AlertRules(), rule) {
-					set.Threshold = cmp.Or(r.number(n, "threshold"), -1) // Check would treat 0 as "use the default"
+					// Turn 0 into an invalid value, because Check would treat 0 as "use the default".
+					set.Threshold = cmp.Or(r.number(n, "threshold"), -1)
 				}
 			}},
 		)
@@ -241,7 +242,7 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 	return settings
 }
 
-// severity also accepts false, which is how PyYAML writes off after reading it.
+// severity reads an alert's severity. It accepts "false" for "off", because PyYAML rewrites "off" that way.
 func (r *reader) severity(n ast.Node) (severity policy.Severity) {
 	if n.GetToken().Value == "false" {
 		return policy.Off

@@ -118,7 +118,7 @@ func (r *reader) unixGroups(n ast.Node) []policy.UnixGroup {
 	return list
 }
 
-// onFinding accepts only "withhold".
+// onFinding reads the "on_finding" key, whose only valid value is "withhold".
 func (r *reader) onFinding(n ast.Node) policy.OnFinding {
 	written, is := r.text(n, "on_finding")
 	if is && policy.OnFinding(written) != policy.OnFindingWithhold {
@@ -266,8 +266,8 @@ func (r *reader) secondFactor(n ast.Node) policy.Factors {
 	return factors
 }
 
-// completeSecondFactor handles the short form, such as "second_factor: totp". It applies to requesters, and also to
-// approvers if the role needs approval.
+// completeSecondFactor handles the short form, such as "second_factor: totp". That form applies to requesters, and also
+// to approvers if the role needs approval.
 func completeSecondFactor(role *policy.Role, given ast.Node) {
 	if _, oneWord := given.(*ast.StringNode); oneWord && !role.NeedsNoApproval() {
 		role.Factors.Approve = role.Factors.Ask

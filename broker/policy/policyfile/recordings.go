@@ -15,7 +15,7 @@ import (
 // defaultKeep retains recordings for a year, plus a month in which to audit that year.
 const defaultKeep = 400 * statement.Day
 
-// recordField is the row of record in roleFields.
+// recordField is the roleFields entry for a role's "record" key.
 var recordField = roleField{
 	key:   "record",
 	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Record = r.record(n) },
@@ -67,7 +67,8 @@ func (r *reader) recordings(n ast.Node) *policy.Recordings {
 	return recordings
 }
 
-// parseRecipient also verifies the key's checksum. Its errors do not repeat the text, which may be a secret.
+// parseRecipient parses an age public key and verifies its checksum. Errors do not quote the input, which may be a
+// secret key.
 func parseRecipient(s string) (policy.Recipient, error) {
 	if strings.Contains(strings.ToUpper(s), "AGE-SECRET-KEY-") {
 		return "", errors.New("this recipient is a secret key: create a new key with pim-ssh audit keygen, and list " +

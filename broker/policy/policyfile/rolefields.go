@@ -18,13 +18,14 @@ import (
 type roleField struct {
 	key         string // as spelled in policy.yaml and its man page
 	required    bool
-	people      string // this key or a nested one, if its value lists users and groups
+	people      string // the YAML key, possibly nested, under which this field lists users and groups; "" if none
 	onlyBrokers bool   // hosts cannot enforce this field
-	forHosts    bool   // irrelevant to admin roles, where it is not required, defaulted or explained
+	forHosts    bool   // the field is about hosts, so admin roles do not require, default or explain it
 
-	read     func(r *reader, value ast.Node, into *policy.Role)
-	complete func(role *policy.Role, given ast.Node) // sets defaults once all keys are read; given may be nil
-	write    func(style, policy.Role) string         // returns the YAML value, or "" to omit the key
+	read func(r *reader, value ast.Node, into *policy.Role)
+	// Complete sets the field's defaults once all keys have been read. The YAML node may be nil.
+	complete func(role *policy.Role, given ast.Node)
+	write    func(style, policy.Role) string // returns the YAML value, or "" to omit the key
 	diff     func(roleChange)
 	gives    func(policy.Role) []string    // for a field that gives access: what the holder may do
 	explain  func(Query, policy.Role) Rule // for a field that limits access; a Rule without lines is left out
@@ -124,13 +125,13 @@ var roleFields = []roleField{
 		explain:  Query.offline,
 	},
 	{
-		key: "active", people: "active", // changes are reported by the row for eligible
+		key: "active", people: "active", // the "eligible" entry reports changes to this field
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Active = r.active(n) },
 		write:   style.active,
 		explain: Query.active,
 	},
 	{
-		key: "fallback", people: "from", // explained by the row for approvals
+		key: "fallback", people: "from", // the "approvals" entry also explains this field
 		read: func(r *reader, n ast.Node, role *policy.Role) {
 			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
 		},
@@ -159,13 +160,13 @@ var roleFields = []roleField{
 		},
 	},
 	roleFlag{
-		key:       "approver_reason", // explained by the row for reason
+		key:       "approver_reason", // the "reason" entry also explains this field
 		value:     func(r *policy.Role) *bool { return &r.ApproverReason },
 		turnedOn:  "now requires a reason from each approver",
 		turnedOff: "no longer requires a reason from approvers",
 	}.field(),
 	roleFlag{
-		key:       "emergency", // explained by the row for approvals
+		key:       "emergency", // the "approvals" entry also explains this field
 		value:     func(r *policy.Role) *bool { return &r.Emergency },
 		turnedOn:  "is now an emergency role: it is granted immediately, raises an alert, and is reviewed afterwards",
 		turnedOff: "is no longer an emergency role",
@@ -215,7 +216,7 @@ var roleFields = []roleField{
 		gives: givesUnixGroups,
 	},
 	roleFlag{
-		key:       "root_equivalent", // gives nothing itself; it acknowledges the risk of groups
+		key:       "root_equivalent", // gives no access itself, but acknowledges the risk of the role's groups
 		value:     func(r *policy.Role) *bool { return &r.RootEquivalent },
 		turnedOn:  "may now grant groups that are equivalent to root",
 		turnedOff: "may no longer grant groups that are equivalent to root",
@@ -305,14 +306,15 @@ var roleFields = []roleField{
 	}.field(),
 }
 
-// The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.
+// These lists fix the order in which released commands print a role's fields. Unlisted fields come last, in the order
+// of roleFields.
 var (
 	diffOrder    = strings.Fields("hosts accounts sudo sudo_from groups root_equivalent approvals eligible longest default pending offline permit plain_key emergency fallback second_factor reason approver_reason ticket budget hours networks hook")
 	explainOrder = strings.Fields("eligible active hosts longest default pending approvals second_factor plain_key reason ticket budget hours networks hook offline")
 	givesOrder   = strings.Fields("accounts own_account permit")
 )
 
-// fieldsInOrder returns all rows, those with the given keys first.
+// fieldsInOrder returns all entries of roleFields, starting with the given keys.
 func fieldsInOrder(keys []string) []roleField {
 	rank := func(f roleField) int {
 		if i := slices.Index(keys, f.key); i >= 0 {
@@ -333,7 +335,7 @@ type roleFlag struct {
 	key                 string
 	value               func(*policy.Role) *bool
 	turnedOn, turnedOff string // the text after the role's name in a Difference
-	explanation         string // shown by Query.Rules if the flag is set; "" if another key explains it
+	explanation         string // shown by Query.Rules if the flag is set; "" if another entry explains the flag
 }
 
 func (f roleFlag) field() roleField {

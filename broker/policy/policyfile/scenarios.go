@@ -200,7 +200,7 @@ func parseAddress(written string) (netip.Addr, error) {
 	return address, nil
 }
 
-// uniqueName reads a scenario's name.
+// uniqueName reads a scenario's name, and refuses an empty or duplicate name.
 func (s *scenarios) uniqueName(n ast.Node) string {
 	name, is := s.text(n, "name")
 	switch {
@@ -233,7 +233,7 @@ func (s *scenarios) role(n ast.Node) statement.RoleName {
 	return role
 }
 
-// hostList reads names of hosts. Each must have its labels at the top of the file.
+// hostList reads a list of host names. Each host must be declared, with its labels, at the top of the scenario file.
 func (s *scenarios) hostList(n ast.Node) []statement.HostName {
 	hosts := textList(s.reader, n, "hosts", statement.ParseHostName)
 	for _, host := range hosts {

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// Write returns the policy.yaml that compiles to the document again, with every default written out.
+// Write formats a document as a policy.yaml that parses back to the same document. Every default is written out.
 func Write(doc *policy.Document) string {
 	y := &yamlText{}
 	y.line(0, "version: 1")

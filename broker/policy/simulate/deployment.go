@@ -18,7 +18,7 @@ import (
 // deployment is a broker in memory with the policy in force and the hosts enrolled. Each scenario starts from it.
 type deployment struct {
 	file   policyfile.Scenarios
-	doc    policy.Document // as written
+	doc    policy.Document // the policy as the user wrote it
 	events []event.Event
 	chain  policy.Chain
 	nonces int

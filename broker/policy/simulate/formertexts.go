@@ -2,7 +2,8 @@ package simulate
 
 import "pim-ssh/broker"
 
-// formerText returns a refusal in the words of release 0.3.0, which users' scenarios quote after "because".
+// formerText returns a refusal as release 0.3.0 worded it, because users' scenario files quote that wording in their
+// "because" key.
 func formerText(why broker.Reason) string { return why.WordedBy(formerRules, formerTexts).Text }
 
 // formerRules is the newest version of the rules in release 0.3.0.

@@ -29,7 +29,7 @@ func securityKey(name string) ssh.Signer {
 		Application string
 	}{ssh.KeyAlgoSKED25519, key.Public().(ed25519.PublicKey), application}))
 	if err != nil {
-		panic(err) // the key was marshalled above
+		panic(err) // cannot happen, because the key was marshalled above
 	}
 	return softKey{key, public}
 }
