@@ -98,8 +98,8 @@ func warnOfBrokenLinks(env *cli.Env, shown api.Cluster) {
 const howToAdd = "run pim-brokerd setup --address HOST:PORT --name %s on a new machine, or on the old one after " +
 	"pim-brokerd quarantine; then run: pim-ssh cluster add CODE"
 
-// yearOfRoom is a number of days: cluster status warns if a broker's disk will be full sooner than that.
-const yearOfRoom = 365
+// diskWarningDays is a number of days: cluster status warns if a broker's disk will be full sooner than that.
+const diskWarningDays = 365
 
 // notes returns the messages about a broker that an operator may need to act on.
 func notes(b api.BrokerView) []string {
@@ -119,7 +119,7 @@ func notes(b api.BrokerView) []string {
 	}
 	if b.DiskLow {
 		all = append(all, "disk almost full")
-	} else if b.DaysOfRoom != nil && *b.DaysOfRoom < yearOfRoom {
+	} else if b.DaysOfRoom != nil && *b.DaysOfRoom < diskWarningDays {
 		all = append(all, fmt.Sprintf("days until its disk is full: %d", *b.DaysOfRoom))
 	}
 	if b.ClockAhead > event.MaxSkew || b.ClockAhead < -event.MaxSkew {

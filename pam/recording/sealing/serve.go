@@ -27,12 +27,12 @@ var errTooMany = errors.New("the session has started too many recordings")
 
 // stream is the connection of one recorder.
 type stream struct {
-	conn       *net.UnixConn
-	in         *protocol.Receiver
-	session    system.Session
-	breakglass *session
-	process    system.Process
-	news       clock.Event // there is something to tell the recorder
+	conn    *net.UnixConn
+	in      *protocol.Receiver
+	session system.Session
+	tracked *session
+	process system.Process
+	news    clock.Event // there is something to tell the recorder
 
 	// Sealer.mu guards the fields below.
 	chain   *chain // nil while the policy has recording turned off
@@ -92,9 +92,9 @@ func (s *Sealer) admit(conn *net.UnixConn) *stream {
 		}
 		e.streams++
 		s.streams.add(grant, 1)
-		st.breakglass = e
+		st.tracked = e
 	})
-	if st.breakglass == nil {
+	if st.tracked == nil {
 		s.wake.Set()
 		return nil
 	}
@@ -173,7 +173,7 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		if err != nil || !s.take(st, e) {
 			return
 		}
-		if delay := s.delay(st.breakglass.bytes, len(e.Data)+eventCost); delay > 0 {
+		if delay := s.delay(st.tracked.bytes, len(e.Data)+eventCost); delay > 0 {
 			s.c.Clock.Sleep(ctx, delay)
 		}
 	}
@@ -288,7 +288,7 @@ func (s *Sealer) awaitAccount(ctx context.Context, st *stream) {
 		return
 	}
 	select {
-	case <-st.breakglass.opened:
+	case <-st.tracked.opened:
 	case <-ctx.Done():
 	case <-s.c.Clock.After(pendingWait):
 	}
