@@ -12,10 +12,10 @@ import (
 // SHA-256 hash of the request's payload, in lower-case base32 (a–z2–7), cut to 26 characters.
 type Stem string
 
-// RequestID is "r-" and the stem.
+// RequestID identifies a request. It is "r-" followed by the request's shortened hash (see Stem).
 type RequestID string
 
-// GrantID is "g-" and the stem.
+// GrantID identifies a grant. It is "g-" followed by the shortened hash of the grant's request (see Stem).
 type GrantID string
 
 const (

@@ -39,7 +39,7 @@ type Point string
 
 // The points at which tests can intervene. All except PointApply are disk writes.
 const (
-	PointLog   Point = "raft log"      // entries on their way into raft.db
+	PointLog   Point = "raft log"      // writing log entries to raft.db
 	PointVote  Point = "term and vote" // writing raft's term or vote to raft.db
 	PointApply Point = "apply"         // a committed entry, before it is decided
 	// PointEvents is the write of a batch of events to events.db.

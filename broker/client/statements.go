@@ -415,7 +415,7 @@ func touchToRequest(doc *policy.Document, r statement.Request) Touch {
 	return NoTouch
 }
 
-// touchToCertify returns the Touch that the role requires for adding another certificate key to a grant.
+// touchToCertify returns the level of user presence that the role requires for adding another certificate key to a grant.
 func touchToCertify(doc *policy.Document, r statement.Request) Touch {
 	if doc.SignInOf(r.Person).ProvidersWord() { // the same key that signed the request signs again
 		return NoTouch

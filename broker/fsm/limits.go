@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A request that was withdrawn, returned or revoked stays in the state until it would have expired, and is sent to its
-// hosts again whenever they connect. From rules version 6, these constants limit how many such requests one user can have.
+// From rules version 6, these constants limit how many withdrawn, returned or revoked requests one user can have. Such a
+// request stays in the state until it would have expired, and is sent to its hosts again whenever they connect.
 // Requests scheduled more than a week ahead can stay for up to a year, so they are counted separately and never block a
 // request for immediate access.
 const (

@@ -90,7 +90,7 @@ const Every = 2 * time.Second
 const (
 	MaxFindings     = 16
 	MaxFindingRoles = 16
-	MaxFindingText  = 300 // bytes of each text
+	MaxFindingText  = 300 // maximum bytes in each text field of a finding, and in the version
 )
 
 // PolicyVersionOfRelease returns the newest policy format version that pim-hostd 0.1.0 or 0.2.0 can read. It returns 0

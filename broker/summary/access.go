@@ -89,7 +89,7 @@ func (a *Access) People() []statement.Person {
 	return Event{Person: a.Person, Custodians: a.Custodians}.About()
 }
 
-// Scope returns the hosts, or the labels.
+// Scope returns the names of the hosts that the access covers or, if it names none, its labels, such as tier=web.
 func (a *Access) Scope() []string { return Scope(a.Hosts, a.Labels) }
 
 // Where is like Scope, but for display, and is never empty.

@@ -37,7 +37,7 @@ func pauseAfter(failures int) time.Duration {
 const (
 	batchSize  = 100
 	yieldPause = 200 * time.Microsecond
-	// snapshotLife is how long one snapshot of the clocks and the ledger is used for several grants.
+	// snapshotLife is how long the loop may reuse a snapshot of the clocks and the ledger while it goes through the grants.
 	snapshotLife = time.Millisecond
 )
 

@@ -42,8 +42,8 @@ func (h Host) touchByTool(tool string, args []string) {
 	}
 }
 
-// Touched reports whether this process may have changed subject, which is a path or FILE:NAME for a line of an account
-// file. A path that no longer exists also counts if it is one of the files that enforce removes.
+// Touched reports whether this process may have changed the subject. A subject is a path, or FILE:NAME for one line of an
+// account file. A path that no longer exists also counts if it is one of the files that enforce removes.
 func Touched(subject string, exists bool) bool {
 	if !exists && (strings.Contains(subject, "pim-ssh") || subject == configfiles.BreakglassUnitFile ||
 		filepath.Dir(subject) == units.LingerDir ||

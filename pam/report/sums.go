@@ -20,7 +20,7 @@ import (
 // summary at once, so that readers know that details are missing, and later ones at most every sumPause. Every report
 // is still offered to the brokers first, because only they know when the budget resets.
 
-const sumPause = 5 * 60 // seconds
+const sumPause = 5 * 60 // minimum number of seconds between two summaries for the same grant
 
 // sums holds the summaries of reports that exceeded the budget. Only the goroutine of Send uses it, and each change is
 // saved before it takes effect.

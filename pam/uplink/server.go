@@ -36,7 +36,7 @@ import (
 // brokers lack.
 const maxFromRoot = 16 << 20
 
-// Server answers the calls of the agent, which this code calls root. Only root can open its socket, so it limits
+// Server answers calls from the agent (named "root" in this code). Only root can open its socket, so it limits
 // neither connections nor calls.
 type Server struct {
 	// ServeMetrics serves an endpoint until ctx ends. scrape gets the values from the agent.

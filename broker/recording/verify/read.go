@@ -115,8 +115,8 @@ func (r *reader) step(s Step) {
 	}
 }
 
-// takeNumber checks and delivers every version of the next chunk. Only the host's own key can produce more than one
-// version, so all of them are played.
+// takeNumber checks and delivers the chunks that have the next chunk number. There are several only if the host's own
+// key signed conflicting versions, so all of them are played.
 func (r *reader) takeNumber(twins []piece) {
 	h := twins[0].Header
 	about := r.aboutPieces(h.Number, h.Number, h.Until)

@@ -28,7 +28,7 @@ type series struct {
 type partPlan struct {
 	backup.Series
 	after statement.LogHead // where the previous part ends; zero if this part starts a new series
-	why   string            // why a new series starts even though the directory has parts
+	why   string            // why this backup starts a new series instead of continuing the existing one
 }
 
 // add backs up the events of an audit log that the directory does not have yet.

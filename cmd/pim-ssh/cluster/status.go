@@ -98,7 +98,7 @@ func warnOfBrokenLinks(env *cli.Env, shown api.Cluster) {
 const howToAdd = "run pim-brokerd setup --address HOST:PORT --name %s on a new machine, or on the old one after " +
 	"pim-brokerd quarantine; then run: pim-ssh cluster add CODE"
 
-// diskWarningDays is a number of days: cluster status warns if a broker's disk will be full sooner than that.
+// diskWarningDays is how many days ahead cluster status warns that a broker's disk will be full.
 const diskWarningDays = 365
 
 // notes returns the messages about a broker that an operator may need to act on.

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-// checkReachable checks that a host's new addresses accept connections. It skips the check if ssh reaches the host
-// through a proxy.
+// checkReachable checks that a host's new addresses accept connections, before they are signed. It skips the check if
+// ssh reaches the host through a proxy.
 func checkReachable(ctx context.Context, env *cli.Env, name statement.HostName, addresses []string) error {
 	if _, isProxied := ssh.Route(ctx, string(name)); isProxied {
 		env.Term.Warn("%s is behind a proxy, so its address was not checked, and break-glass needs --via", name)

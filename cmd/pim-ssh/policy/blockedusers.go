@@ -44,8 +44,8 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 }
 
 // checkSignedAfterBlocks refuses a signed policy file that would undo a block made after the file was signed.
-// Signatures have no timestamp, so it uses the file's modification time. A file that was copied later therefore causes
-// only a warning.
+// Signatures have no timestamp, so it uses the file's modification time. Copying the file resets that time, so a copy
+// made after the block causes only a warning.
 func checkSignedAfterBlocks(ctx context.Context, c *cli.Connection, path string, newest statement.Proof) error {
 	info, statErr := os.Stat(path)
 	next, parseErr := policy.Parse(newest.Payload)

@@ -60,7 +60,8 @@ const (
 	Unread Kind = "unread"
 	// Unfit: the host cannot do its work, or needs a repair. Nobody gains a privilege.
 	Unfit Kind = "unfit"
-	// Connection is like Unfit, but for a problem that the brokers notice themselves.
+	// Connection means that the host cannot do its work, for a reason that the brokers notice themselves. Nobody gains a
+	// privilege.
 	Connection Kind = "connection"
 	// Warning means that the host cannot tell whether the problem gives anyone access. Only `pim-hostd doctor` checks
 	// for such problems, and they do not make it fail.

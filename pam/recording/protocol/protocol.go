@@ -22,7 +22,7 @@ const (
 	// kindHave carries the number of events that the agent has, as a big-endian uint64. The first such message also
 	// accepts the recording.
 	kindHave recording.Kind = 'A'
-	kindStop recording.Kind = 'S' // why the agent does not take the recording, as text
+	kindStop recording.Kind = 'S' // the agent refuses the recording; carries the reason as text
 
 	// A login's launcher sends this instead of a Hello, and waits until the connection is closed
 	// (pam/recording/recorder/launch.c).

@@ -64,7 +64,7 @@ var (
 	errFIPS      = errors.New("pim-hostd runs with fips140=only, which forbids the ciphers that age uses")
 )
 
-// anyGrant is a placeholder for a grant that has used none of its share.
+// anyGrant is a placeholder ID for checking whether a new grant, with no recordings yet, could start one.
 const anyGrant broker.GrantID = "new"
 
 // CanRecord returns an error if a recording that started now would be lost. It never blocks on a disk write.

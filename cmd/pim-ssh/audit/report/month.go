@@ -28,7 +28,7 @@ type months struct {
 
 	Events      int // number of events, counting each report in a batch separately
 	Ran         int
-	Summed      int // sudo runs logged without their commands, because they exceeded a daily budget
+	Summed      int // how many of the sudo runs in Ran were logged without commands, because they exceeded a daily budget
 	Emergencies int
 	Sessions    int // break-glass and console sessions, excluding drills
 	Blocks      int
