@@ -2,31 +2,28 @@ package policyfile
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
+	"regexp"
 	"testing"
+
+	"github.com/rogpeppe/go-internal/txtar"
 
 	"pim-ssh/broker/policy"
 )
 
 // FuzzParse checks that every input gives either problems with places, or a document that is the same once drafted.
 func FuzzParse(f *testing.F) {
-	for _, pattern := range []string{"testdata/good/*.yaml", "testdata/bad/yaml_*.yaml", "testdata/bad/key_*.yaml",
-		"testdata/bad/dated_*.yaml", "testdata/bad/hours_*.yaml",
-		"testdata/bad/approvals_*.yaml", "testdata/bad/fa*.yaml", "testdata/bad/issuer_*.yaml",
-		"testdata/bad/machine_*.yaml"} {
-		files, err := filepath.Glob(pattern)
-		if err != nil || len(files) == 0 {
-			f.Fatal(pattern, err)
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				f.Fatal(err)
+	for _, file := range cases(f, "testdata/good/*.yaml") {
+		f.Add(content(f, file))
+	}
+	seeds := regexp.MustCompile(`^(yaml|key|dated|hours|approvals|factor|fallback|issuer|machine)_`)
+	for _, table := range badTables {
+		for _, c := range txtar.Parse(content(f, table.path)).Files {
+			if seeds.MatchString(c.Name) {
+				f.Add(table.policy(f, c))
 			}
-			f.Add(text)
 		}
 	}
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		file, err := Parse("policy.yaml", text)
 		if err != nil {

@@ -22,7 +22,7 @@ var update = flag.Bool("update", false,
 	"rewrite the expected results in testdata; read the difference before committing")
 
 // cases returns the corpus files matching a pattern.
-func cases(t *testing.T, pattern string) []string {
+func cases(t testing.TB, pattern string) []string {
 	t.Helper()
 	files, err := filepath.Glob(pattern)
 	if err != nil || len(files) == 0 {
@@ -31,7 +31,7 @@ func cases(t *testing.T, pattern string) []string {
 	return files
 }
 
-func content(t *testing.T, file string) []byte {
+func content(t testing.TB, file string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -51,34 +51,6 @@ const wantMark = "# want: "
 
 // unindexed ignores the index of a parsed document.
 var unindexed = cmpopts.IgnoreUnexported(policy.Document{})
-
-// TestThreatPolicyFileIsRefused has one case in each file of testdata/bad. The expected problems are comments at its
-// end, where they do not change line numbers.
-func TestThreatPolicyFileIsRefused(t *testing.T) {
-	files := cases(t, "testdata/bad/*.yaml")
-	if len(files) < 240 {
-		t.Errorf("only %d cases", len(files))
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".yaml"), func(t *testing.T) {
-			text := content(t, file)
-			doc, err := Read("policy.yaml", text)
-			if err == nil {
-				t.Fatal("was accepted")
-			}
-			if diff := cmp.Diff(policy.Document{}, doc, unindexed); diff != "" {
-				t.Errorf("a document was returned with the error: %s", diff)
-			}
-			got := wantMark + strings.ReplaceAll(err.Error(), "\n", "\n"+wantMark) + "\n"
-			body, want := split(text)
-			if *update {
-				write(t, file, append(body, got...))
-			} else if diff := cmp.Diff(want, got, unindexed); diff != "" {
-				t.Errorf("-want +got\n%s", diff)
-			}
-		})
-	}
-}
 
 // TestWarningsHavePlaces has one valid policy with warnings in each file of testdata/warned.
 func TestWarningsHavePlaces(t *testing.T) {

@@ -1,2 +1,0 @@
-policy
-# want: policy.yaml:1:1: the policy must be a mapping (key: value), not text
