@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/crypto/ssh"
@@ -18,6 +17,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
+	"pim-ssh/packaging/wait"
 )
 
 // busyHost is a host of a single node that reports sudo runs.
@@ -77,15 +77,6 @@ func (h *busyHost) batch(runs int) statement.Proof {
 	return proof
 }
 
-func poll(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !holds(); <-time.After(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
 func TestNodeSealsAfterASnapshotAndStopsAtAnAlteredBundle(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	l := newSingleNode(t)
@@ -93,7 +84,7 @@ func TestNodeSealsAfterASnapshotAndStopsAtAnAlteredBundle(t *testing.T) {
 	for range audit.Width {
 		host.file(l.node, host.batch(1))
 	}
-	poll(t, "a bundle is sealed", func() bool { _, end := l.node.SealedBundles(); return end == 1 })
+	wait.For(t, "a bundle is sealed", func() bool { _, end := l.node.SealedBundles(); return end == 1 })
 	if kept, err := os.ReadDir(l.file(storage.SnapshotsDir)); err != nil || len(kept) != 1 {
 		t.Errorf("no snapshot keeps earlier builds off this disk: %v", err)
 	}

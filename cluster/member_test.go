@@ -20,6 +20,7 @@ import (
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/clustertest"
 	"pim-ssh/cluster/transport"
+	"pim-ssh/packaging/wait"
 )
 
 // TestAFourthBrokerJoins waits to be added, follows, votes, and counts: two of four are no majority, three are.
@@ -376,19 +377,8 @@ func TestDiskThatWasNotAddedHasNoVote(t *testing.T) {
 		r.Stop(leader)
 		r.Join(lost)
 		r.Start(late)
-		until := time.NewTimer(5 * time.Second)
-		defer until.Stop()
-		look := time.NewTicker(20 * time.Millisecond)
-		defer look.Stop()
-		for over := false; !over; {
-			select {
-			case <-until.C:
-				over = true
-			case <-look.C:
-				if r.Node(late).Raft().State() == raft.Leader {
-					t.Fatal("it leads, by the vote of a disk that has forgotten everything")
-				}
-			}
+		if wait.Poll(5*time.Second, func() bool { return r.Node(late).Raft().State() == raft.Leader }) {
+			t.Fatal("it leads, by the vote of a disk that has forgotten everything")
 		}
 		r.Start(leader)
 		r.Ready(leader, late)

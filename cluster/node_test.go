@@ -224,7 +224,7 @@ func TestConcurrentReadsShareOneQuestion(t *testing.T) {
 	r := sharedQuestions{ask: func(context.Context) (uint64, error) {
 		asked.Add(1)
 		now := at.Load()
-		<-time.After(time.Millisecond)
+		time.Sleep(time.Millisecond)
 		return now, nil
 	}}
 	var all sync.WaitGroup

@@ -78,7 +78,7 @@ func streaming(parts ...string) func(net.Conn, *tls.Config) {
 		conn.Read(make([]byte, 4096))
 		io.WriteString(conn, "HTTP/1.1 200 OK\r\n\r\n")
 		for _, part := range parts {
-			<-time.After(BeatEvery * time.Second)
+			time.Sleep(BeatEvery * time.Second)
 			io.WriteString(conn, part)
 		}
 		frozen(plain, nil)
@@ -129,7 +129,7 @@ type lateConn struct {
 
 func (c *lateConn) Write(b []byte) (int, error) {
 	c.Conn.Write(b[:1])
-	<-time.After(c.pause)
+	time.Sleep(c.pause)
 	c.pause = 0
 	n, err := c.Conn.Write(b[1:])
 	return n + 1, err
@@ -138,7 +138,7 @@ func (c *lateConn) Write(b []byte) (int, error) {
 func TestAHostWaitsForABusyOrDistantBroker(t *testing.T) {
 	busy := func(conn net.Conn, config *tls.Config) { streaming()(&lateConn{conn, 12 * time.Second}, config) }
 	distant := func(conn net.Conn, config *tls.Config) {
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		streaming()(conn, config)
 	}
 	synctest.Test(t, func(t *testing.T) {

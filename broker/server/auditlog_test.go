@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 )
 
 // checkpoint is the newest checkpoint that a client is served.
@@ -117,9 +118,7 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 			s.publisher.Published = published
 			if publishes {
 				publisher.Go(func() {
-					for isAsked := false; !isAsked && ctx.Err() == nil; <-time.After(time.Millisecond) {
-						isAsked = s.server.streams.all.Total() > 0
-					}
+					wait.Poll(time.Minute, func() bool { return s.server.streams.all.Total() > 0 || ctx.Err() != nil })
 					s.publisher.Run(ctx)
 				})
 			}

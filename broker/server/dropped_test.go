@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
@@ -13,6 +12,7 @@ import (
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
+	"pim-ssh/packaging/wait"
 )
 
 // historyAlone is a broker's readers if it sends no notifications.
@@ -59,13 +59,7 @@ func (s *testBroker) dropAll(retains bool) {
 
 func (s *testBroker) await(what string, holds func() bool) {
 	s.t.Helper()
-	for deadline, look := time.After(time.Minute), time.Tick(20*time.Millisecond); !holds(); {
-		select {
-		case <-look:
-		case <-deadline:
-			s.t.Fatalf("timed out waiting until %s", what)
-		}
-	}
+	wait.For(s.t, what, holds)
 }
 
 func TestOpenReviewsAndSubjectsOutlastTheirEvents(t *testing.T) {

@@ -49,7 +49,7 @@ func TestLateRoundsAdmitFewerHostsUntilTheyArePunctualAgain(t *testing.T) {
 			q.mu.Unlock()
 			got = append(got, admitAll())
 		}
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if got, want := append(got, admitAll()), []int{24, 12, 6, 3, 3, 1, 1, 24}; !slices.Equal(got, want) {
 			t.Errorf("the rounds admitted %v, want %v", got, want)
 		}

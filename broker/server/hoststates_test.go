@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 )
 
 func readyState(conditions ...hoststate.Finding) hoststate.State {
@@ -33,17 +35,15 @@ func (s *testBroker) sendStates(host statement.HostName) (*hoststate.Feed, *api.
 func (s *testBroker) publish(host statement.HostName, feed *hoststate.Feed, state hoststate.State, id string) {
 	s.t.Helper()
 	dave := s.clientOf("dave")
-	for end := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
+	s.must(wait.Retry(time.Minute, func() error {
 		feed.Publish(state)
 		views, err := dave.HostStates(s.t.Context(), host)
 		s.must(err)
 		if len(views) == 1 && append(views[0].State.Findings, hoststate.Finding{})[0].ID == id {
-			return
+			return nil
 		}
-		if time.Now().After(end) {
-			s.t.Fatalf("operators see %+v, want the condition %q", views, id)
-		}
-	}
+		return fmt.Errorf("operators see %+v, want the condition %q", views, id)
+	}))
 }
 
 func TestTheNewestStateArrivesAndStaysOutOfTheRecord(t *testing.T) {

@@ -2,24 +2,22 @@ package server
 
 import (
 	"testing"
-	"time"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 )
 
 // waitForWaker waits until the waker has looked at all events.
 func (s *testBroker) waitForWaker() {
 	s.t.Helper()
-	for events := s.events(); ; <-time.After(time.Millisecond) {
+	events := s.events()
+	wait.For(s.t, "the waker has seen all events", func() bool {
 		s.server.waker.mu.Lock()
-		next := s.server.waker.next
-		s.server.waker.mu.Unlock()
-		if next >= events {
-			return
-		}
-	}
+		defer s.server.waker.mu.Unlock()
+		return s.server.waker.next >= events
+	})
 }
 
 func TestOnlyTheHostsOfAnEventAreWoken(t *testing.T) {

@@ -103,7 +103,7 @@ func (l *slowClose) Close() error {
 		return net.ErrClosed
 	}
 	err := l.SetDeadline(time.Unix(1, 0))
-	<-time.After(100 * time.Millisecond) // the injected fault; correct code passes with any delay
+	time.Sleep(100 * time.Millisecond) // the injected fault; correct code passes with any delay
 	return errors.Join(err, l.TCPListener.Close())
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 )
 
 func TestTheListOfHostsComesInPages(t *testing.T) {
@@ -35,9 +36,7 @@ func TestWaitingReportsTakeNoSlotOfPeople(t *testing.T) {
 		_, err := host.Submit(t.Context(), report)
 		filed <- err
 	}()
-	for waiting := 0; waiting == 0 && len(filed) == 0; <-time.After(time.Millisecond) {
-		waiting = s.server.reporting.Keys()
-	}
+	wait.For(t, "the report arrives", func() bool { return s.server.reporting.Keys() > 0 || len(filed) > 0 })
 	if taken := len(s.server.filing.All); taken > 0 || len(filed) > 0 {
 		t.Fatalf("%d slots of people are taken, and %d reports were answered", taken, len(filed))
 	}

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
+	"pim-ssh/packaging/wait"
 )
 
 // directoryBroker is a test broker that fetches the keys of the issuer corp. corp:dba and the machine deploy may ask for
@@ -67,12 +68,8 @@ func (d *directoryBroker) awaitFetches(n int) {
 		defer d.server.providers.mu.Unlock()
 		return d.corp.Fetches() >= n && !d.server.providers.source(d.corp.Issuer().KeySource()).running
 	}
-	for deadline, look := time.After(time.Minute), time.Tick(10*time.Millisecond); !done(); {
-		select {
-		case <-look:
-		case <-deadline:
-			d.t.Fatalf("%d fetches, want %d", d.corp.Fetches(), n)
-		}
+	if !wait.Poll(time.Minute, done) {
+		d.t.Fatalf("%d fetches, want %d", d.corp.Fetches(), n)
 	}
 }
 

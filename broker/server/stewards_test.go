@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 )
 
 // joinAs returns a client that knows the deployment's present chain. Its clock stands still, so no delay ends for it.
@@ -46,14 +47,12 @@ func TestCustodiansReplaceStewardsInALargePolicy(t *testing.T) {
 	s, doc := withCustodians(t, 1)
 	away := s.joinAs("dave")
 	rescue := s.deployment.SignPolicy(doc, "c1", "c2", "c3")
-	again := time.NewTicker(200 * time.Millisecond)
-	defer again.Stop()
-	for inForce := false; !inForce; <-again.C {
-		s.mustSubmit(rescue) // in place of the leader's tick
+	wait.For(t, "the rescue is in force", func() bool {
+		s.mustSubmit(rescue) // instead of the leader's tick
 		shown, err := s.clientOf("").Policies(t.Context(), 2)
 		s.must(err)
-		inForce = len(shown.Policies) == 1
-	}
+		return len(shown.Policies) == 1
+	})
 	s.must(away.Update(t.Context()))
 	if a := away.Announced(); away.Policy().Revision != 2 || a == nil || !a.InForce {
 		t.Fatalf("a client that was away follows revision %d, and waits for %+v", away.Policy().Revision, a)

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/certs/signer"
+	"pim-ssh/packaging/wait"
 )
 
 func keyFile(t *testing.T, text []byte, mode os.FileMode) string {
@@ -194,22 +195,18 @@ func startAgent(t *testing.T, socket, file string) func() {
 		_ = agent.Process.Kill()
 		_ = agent.Wait() // it says that it was killed
 	}
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for late := time.After(time.Minute); ; {
+	var out []byte
+	addKey := func() (err error) {
 		add := exec.Command("ssh-add", "-q", file)
 		add.Env = append(os.Environ(), "SSH_AUTH_SOCK="+socket)
-		out, err := add.CombinedOutput()
-		if err == nil {
-			return end
-		}
-		select {
-		case <-late:
-			end()
-			t.Fatalf("ssh-add: %v: %s", err, out)
-		case <-tick.C:
-		}
+		out, err = add.CombinedOutput()
+		return err
 	}
+	if err := wait.Retry(time.Minute, addKey); err != nil {
+		end()
+		t.Fatalf("ssh-add: %v: %s", err, out)
+	}
+	return end
 }
 
 func TestUnusableAgentIsRefused(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 )
 
 // checkRecord audits the running broker's record whole, against what it signed before, and the copy on its disk too. It
@@ -34,18 +35,13 @@ func (p *process) checkRecord(before ...audit.Signed) audit.Signed {
 
 // checkpoint waits for the first one, which a broker publishes a moment after its start.
 func checkpoint(p *process, source audit.Source) (audit.Signed, error) {
-	deadline := time.After(time.Minute)
-	again := time.NewTicker(20 * time.Millisecond)
-	defer again.Stop()
-	for {
-		text, err := source(audit.PathCheckpoint)
-		if err == nil {
-			return audit.Open(text, p.chain.Deployment(), p.chain.Current().LogKeys())
-		}
-		select {
-		case <-again.C:
-		case <-deadline:
-			return audit.Signed{}, err
-		}
+	var text []byte
+	err := wait.Retry(time.Minute, func() (err error) {
+		text, err = source(audit.PathCheckpoint)
+		return err
+	})
+	if err != nil {
+		return audit.Signed{}, err
 	}
+	return audit.Open(text, p.chain.Deployment(), p.chain.Current().LogKeys())
 }

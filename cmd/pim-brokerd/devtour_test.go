@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/packaging/wait"
 )
 
 // newcomer is someone who starts the trial and pastes commands into a shell. The tour itself is tested in packaging/browser.
@@ -82,15 +83,13 @@ func (n *newcomer) as(user, command string) string {
 // await repeats a command of frank's until its output matches.
 func (n *newcomer) await(command, pattern string) {
 	n.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for range time.Tick(100 * time.Millisecond) {
-		out := n.as("frank", command)
-		if regexp.MustCompile(pattern).MatchString(out) {
-			return
-		}
-		if time.Now().After(deadline) {
-			n.t.Fatalf("%s does not show %s:\n%s", command, pattern, out)
-		}
+	var out string
+	matches := func() bool {
+		out = n.as("frank", command)
+		return regexp.MustCompile(pattern).MatchString(out)
+	}
+	if !wait.Poll(time.Minute, matches) {
+		n.t.Fatalf("%s does not show %s:\n%s", command, pattern, out)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 )
 
 // idleClient is somebody who opens connections to a broker, says what it says, and waits to be cut off.
@@ -140,17 +141,15 @@ func measureBesideIdleClients(t testing.TB, size, times int) (took []time.Durati
 		nil), handshakes: make(chan struct{}, 16)}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	wait := crowd.run(ctx, size)
-	for end := time.Now().Add(5 * time.Minute); crowd.open.Load() < int64(size)*9/10; pause(ctx, 100*time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("only %d of %d came", crowd.open.Load(), size)
-		}
+	waitForCrowd := crowd.run(ctx, size)
+	if !wait.Poll(5*time.Minute, func() bool { return crowd.open.Load() >= int64(size)*9/10 }) {
+		t.Fatalf("only %d of %d came", crowd.open.Load(), size)
 	}
 	took = p.measureWork(t, times)
 	there := crowd.open.Load()
 	_, most := memory(t, p.cmd.Process.Pid)
 	cancel()
-	wait()
+	waitForCrowd()
 	t.Logf("%d idle clients (%d at once, %d in all): memory %d MB, at most %d MB", there, crowd.maxOpen.Load(),
 		crowd.total.Load(), before, most)
 	for { // the auditor's stream went on

@@ -25,6 +25,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 )
 
 // testCluster is three brokers, each a real process on a disk of its own, in a deployment whose every person's key is
@@ -283,26 +284,17 @@ const waitTimeout = time.Minute
 // waitFor asks again and again until holds is true, ever more seldom: what it asks is work for the brokers too.
 func (r *testCluster) waitFor(what string, holds func() bool) {
 	r.t.Helper()
-	pause := 10 * time.Millisecond
-	for end := time.Now().Add(waitTimeout); !holds(); <-time.After(pause) {
-		if time.Now().After(end) {
-			r.t.Fatalf("not within %s: %s", waitTimeout, what)
-		}
-		pause = min(pause*5/4, 250*time.Millisecond)
-	}
+	wait.For(r.t, what, holds)
 }
 
 // untilAnswered asks again while no broker answers, as it is between two leaders; in the end it returns what it was
 // told last.
-func untilAnswered[T any](ask func() (T, error)) (T, error) {
-	again := time.NewTicker(20 * time.Millisecond)
-	defer again.Stop()
-	for end := time.Now().Add(waitTimeout); ; <-again.C {
-		answer, err := ask()
-		if broker.KindOf(err) != broker.Unavailable || time.Now().After(end) {
-			return answer, err
-		}
-	}
+func untilAnswered[T any](ask func() (T, error)) (answer T, err error) {
+	wait.Poll(waitTimeout, func() bool {
+		answer, err = ask()
+		return broker.KindOf(err) != broker.Unavailable
+	})
+	return answer, err
 }
 
 // submit files a statement, with patience: the same statement is filed once, however often it is sent.

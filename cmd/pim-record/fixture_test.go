@@ -20,6 +20,7 @@ import (
 
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/recording/protocol"
 )
 
@@ -58,17 +59,6 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func waitFor(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for deadline := time.Now().Add(limit); !holds(); <-ticker.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
-}
-
 // screen is output that a test reads while it is written.
 type screen struct {
 	mu   sync.Mutex
@@ -94,7 +84,7 @@ func (s *screen) expect(t *testing.T, words string) {
 			t.Logf("the screen has %q", s)
 		}
 	}()
-	waitFor(t, words, func() bool { return strings.Contains(s.String(), words) })
+	wait.For(t, words, func() bool { return strings.Contains(s.String(), words) })
 }
 
 // taken is one recording.
@@ -217,7 +207,7 @@ func (d *desk) newest() taken {
 // ended returns the last recording when it has its End.
 func (d *desk) ended(t *testing.T) taken {
 	t.Helper()
-	waitFor(t, "the end of the recording", func() bool { return d.newest().text(recording.KindEnd) != "" })
+	wait.For(t, "the end of the recording", func() bool { return d.newest().text(recording.KindEnd) != "" })
 	return d.newest()
 }
 
@@ -255,7 +245,7 @@ func wantOutput(t *testing.T, cmd *exec.Cmd, want string) {
 // wantGone waits until the process whose pid is in that file has exited.
 func (d *desk) wantGone(t *testing.T, pidFile string) {
 	t.Helper()
-	waitFor(t, "the end of the process in "+pidFile, func() bool {
+	wait.For(t, "the end of the process in "+pidFile, func() bool {
 		pid := strings.TrimSpace(d.get(pidFile))
 		stat, err := os.ReadFile("/proc/" + pid + "/stat")
 		return pid != "" && (err != nil || strings.Contains(string(stat), ") Z "))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/recording"
+	"pim-ssh/packaging/wait"
 )
 
 const outOfResources = "the host may be out of processes, memory or file descriptors\n"
@@ -27,7 +28,7 @@ func limitPIDs(t *testing.T, most int) string {
 	}
 	dir, err := os.MkdirTemp(parent, "pim-record-test")
 	check(t, err)
-	t.Cleanup(func() { waitFor(t, "the cgroup to be empty", func() bool { return os.Remove(dir) == nil }) })
+	t.Cleanup(func() { wait.For(t, "the cgroup to be empty", func() bool { return os.Remove(dir) == nil }) })
 	check(t, os.WriteFile(dir+"/pids.max", fmt.Append(nil, most), 0))
 	return dir
 }
@@ -68,7 +69,7 @@ func TestLoginOnAHostWithoutResourcesContinuesMarkedOrIsRefused(t *testing.T) {
 				if got != ran || code != 3 {
 					t.Fatalf("exit code %d: %.500q", code, got)
 				}
-				waitFor(t, "a recording, or the report that there is none", func() bool {
+				wait.For(t, "a recording, or the report that there is none", func() bool {
 					return d.newest().text(recording.KindOutput) == ran || (flags == "" && name != "64 pids" && d.unrecorded.Load())
 				})
 			})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/recording"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/recording/protocol"
 )
 
@@ -60,7 +61,7 @@ func TestHangUpReachesTheCommand(t *testing.T) {
 				`while :; do sleep 0.05; done`))
 			s.screen.expect(t, "ready")
 			hangUp(t, s)
-			waitFor(t, "SIGHUP", func() bool { return h.get("hup") != "" })
+			wait.For(t, "SIGHUP", func() bool { return h.get("hup") != "" })
 			h.ended(t)
 		})
 	}
@@ -75,7 +76,7 @@ func TestTerminalPassesOnAllOutputAndLeavesNohupRunning(t *testing.T) {
 	h := newHost(t, "--required")
 	wantOutput(t, h.sh(t, `mkfifo go; ssh -tt h 'trap "" HUP; nohup cat $D/go >$D/after 2>&1 & stty -onlcr; seq 100000' 2>/dev/null |
 		cmp - <(seq 100000); echo alive >go`), "")
-	waitFor(t, "the background job", func() bool { return strings.Contains(h.get("after"), "alive") })
+	wait.For(t, "the background job", func() bool { return strings.Contains(h.get("after"), "alive") })
 	h.ended(t).want(t, recording.KindOutput, "\n99999\n100000\n")
 }
 

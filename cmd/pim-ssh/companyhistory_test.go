@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/report"
@@ -179,7 +180,7 @@ func (c *company) openSession(a access) {
 	// The agent must notice the logout before the clocks move.
 	earlier := a.host.logouts.Load()
 	sshd.Kill()
-	hosttest.WaitFor(c.t, "the end of the session", func() bool {
+	wait.For(c.t, "the end of the session", func() bool {
 		a.host.ledger.Changed().Set()
 		return a.host.logouts.Load() > earlier
 	})

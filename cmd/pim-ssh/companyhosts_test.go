@@ -26,6 +26,7 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
@@ -107,7 +108,7 @@ func (c *company) enrol(h *companyHost, code string) error {
 	c.history.machines = append(c.history.machines, h)
 	h.start()
 	scanned := filepath.Join(h.Dir, "host", storage.StandingPrivilegesFile)
-	hosttest.WaitFor(c.t, "the agent's first scan", func() bool { return exists(scanned) })
+	wait.For(c.t, "the agent's first scan", func() bool { return exists(scanned) })
 	if !c.isRestoring {
 		c.checkHostList()
 	}

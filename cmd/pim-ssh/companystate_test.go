@@ -329,6 +329,6 @@ func (c *company) await(what string, check func() error) {
 		if time.Now().After(end) {
 			c.fail(what, err)
 		}
-		c.unlocked(func() { <-time.After(pause) })
+		c.unlocked(func() { time.Sleep(pause) })
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/packaging/wait"
 )
 
 // deployment is one of brokertest whose statements get their heads from the real client.
@@ -346,21 +347,12 @@ func runSSHAgent(dir string, keys ...ed25519.PrivateKey) (socket string, stop fu
 }
 
 // dialSoon waits until a program that was just started listens.
-func dialSoon(socket string) (net.Conn, error) {
-	deadline := time.After(time.Minute)
-	again := time.NewTicker(5 * time.Millisecond)
-	defer again.Stop()
-	for {
-		connection, err := net.Dial("unix", socket)
-		if err == nil {
-			return connection, nil
-		}
-		select {
-		case <-deadline:
-			return nil, err
-		case <-again.C:
-		}
-	}
+func dialSoon(socket string) (connection net.Conn, err error) {
+	err = wait.Retry(time.Minute, func() error {
+		connection, err = net.Dial("unix", socket)
+		return err
+	})
+	return connection, err
 }
 
 // cliEnv returns the environment of a command, for tests of single steps.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/hosttest"
+	"pim-ssh/packaging/wait"
 )
 
 // incident is a company whose brokers go back to a snapshot, or have a wrong clock.
@@ -305,7 +305,7 @@ func TestBrokerClockJumps(t *testing.T) {
 			old := c.adminGetsIn()
 			c.skewBroker("b1", ahead)
 			c.expect("cluster status", 6, "the broker's clock shows")
-			hosttest.WaitFor(t, "the grant to expire", func() bool {
+			wait.For(t, "the grant to expire", func() bool {
 				return regexp.MustCompile(`event=\S*(?i:lapsed|expired)`).MatchString(c.brokers["b1"].log.String())
 			})
 			c.skewBroker("b1", -ahead)

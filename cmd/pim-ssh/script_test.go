@@ -26,6 +26,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -299,18 +300,9 @@ func (s *script) broker(ts *testscript.TestScript, _ bool, args []string) {
 var errNever = errors.New("it did not happen in time")
 
 // waitFor waits until something happens that another program does.
-func waitFor(happened func() bool) error { return poll(20*time.Millisecond, happened) }
-
-func poll(pause time.Duration, happened func() bool) error {
-	deadline := time.After(time.Minute)
-	again := time.NewTicker(pause)
-	defer again.Stop()
-	for !happened() {
-		select {
-		case <-deadline:
-			return errNever
-		case <-again.C:
-		}
+func waitFor(happened func() bool) error {
+	if !wait.Poll(time.Minute, happened) {
+		return errNever
 	}
 	return nil
 }
@@ -334,7 +326,7 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 
 // eventually PATTERN COMMAND ARG... runs the command until its stdout contains the pattern.
 func eventually(ts *testscript.TestScript, _ bool, args []string) {
-	err := poll(200*time.Millisecond, func() bool { // starting the program is what costs time
+	err := waitFor(func() bool {
 		return ts.Exec(args[1], args[2:]...) == nil && strings.Contains(ts.ReadFile("stdout"), args[0])
 	})
 	if err != nil {

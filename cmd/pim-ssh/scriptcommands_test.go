@@ -122,7 +122,7 @@ func (s *script) phone(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		s.seeds[args[0]] = seed
 		if left := 30 - time.Now().Unix()%30; away < 0 && left < 10 { // the code would expire on its way
-			<-time.After(time.Duration(left) * time.Second)
+			time.Sleep(time.Duration(left) * time.Second)
 		}
 		return codeOf(seed, time.Now().Unix()/30+away)
 	})

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/uplink"
 	"pim-ssh/pam/uplink/link"
 )
@@ -41,10 +42,8 @@ func TestMetricsAreTheAgentsAndEndWithIt(t *testing.T) {
 	}
 	await := func(path, want string) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); !strings.Contains(get(path), want); <-time.After(10 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: %s, want %s", path, get(path), want)
-			}
+		if !wait.Poll(time.Minute, func() bool { return strings.Contains(get(path), want) }) {
+			t.Fatalf("%s: %s, want %s", path, get(path), want)
 		}
 	}
 	values := make(chan link.Metrics, 1) // the agent hangs while it is empty

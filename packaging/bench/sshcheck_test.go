@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pim-ssh/packaging/wait"
 )
 
 const release040 = "3b8fb2f8a6eb48abfd3b57e16787ad1001878815"
@@ -70,16 +72,10 @@ func startBroker(b *testing.B, program string) (dir string, stop func()) {
 		broker.Wait()
 	}
 	b.Cleanup(stop)
-	deadline := time.Now().Add(time.Minute)
-	for now := range time.Tick(20 * time.Millisecond) {
+	wait.For(b, "the broker is ready", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "ready"))
-		if err == nil {
-			break
-		}
-		if now.After(deadline) {
-			b.Fatal(err)
-		}
-	}
+		return err == nil
+	})
 	return dir, stop
 }
 

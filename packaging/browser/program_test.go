@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"pim-ssh/packaging/browser/browsertest"
-	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/wait"
 )
 
 // programs is the directory of pim-ssh and pim-brokerd.
@@ -74,7 +74,7 @@ func (p *program) output() string {
 
 func (p *program) await(what string, holds func() bool) {
 	p.t.Helper()
-	if !labtest.Poll(time.Minute, holds) {
+	if !wait.Poll(time.Minute, holds) {
 		p.t.Fatalf("%s: waiting for %s:\n%s", p.cmd, what, p.output())
 	}
 }

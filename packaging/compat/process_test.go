@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"pim-ssh/packaging/wait"
 )
 
 // process is a program that serves until it is stopped.
@@ -87,11 +89,5 @@ const timeout = 5 * time.Minute
 // waitFor waits for a condition.
 func waitFor(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	pause := 20 * time.Millisecond
-	for end := time.Now().Add(timeout); !holds(); <-time.After(pause) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", timeout, what)
-		}
-		pause = min(2*pause, 500*time.Millisecond) // some conditions start a program each time
-	}
+	wait.Within(t, what, timeout, holds)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // renumber moves db1, on which alice has a grant for root, and follows the finding.
@@ -18,12 +18,12 @@ func (s fullLab) renumber(t *testing.T) {
 	db1.awaitReady(t)
 	// The new file in /etc makes the agent check before its five minutes are over.
 	s.Exec(t, "db1", "sh", "-ec", "ip -4 address flush dev host0; ip address add 10.77.0.121/24 dev host0; touch /etc/moved").Want(t, 0)
-	labtest.WaitFor(t, "the finding", 3*time.Minute, func() bool {
+	wait.Within(t, "the finding", 3*time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "dave", "host", "list", "-o", "json").Out, command)
 	})
 	db1.awaitLine(t, "not ready", func(line readyLine) bool { return line.shows(breakage{cause: "address_stale"}) })
 
 	s.pim(t, "dave", append(strings.Fields(command)[1:], "--yes")...).Want(t, 0)
-	labtest.WaitFor(t, "a login under the same grant", 2*time.Minute, func() bool { return s.ssh(t, "alice", "root@db1", "true").Code == 0 })
+	wait.Within(t, "a login under the same grant", 2*time.Minute, func() bool { return s.ssh(t, "alice", "root@db1", "true").Code == 0 })
 	db1.awaitReady(t)
 }

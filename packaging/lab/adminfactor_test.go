@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // The role root needs three security keys. With both stewards' plain keys and a broker of their own, an attacker
@@ -30,7 +31,7 @@ func TestThreatStewardsPlainKeysOpenNoHost(t *testing.T) {
 	})
 	attacked := &attack{hostLab: s, broker: forger.Attacker{Deployment: d}.Serve(l)}
 	s.root(t, host, "echo 'broker: "+l.Addr().String()+"' >/etc/pim-ssh/host.yaml && systemctl restart pim-hostd").Want(t, 0)
-	labtest.WaitFor(t, "the host listens", timeout, func() bool { return attacked.broker.Streams() > 0 })
+	wait.Within(t, "the host listens", timeout, func() bool { return attacked.broker.Streams() > 0 })
 	g := attacked.open(t, host)
 	g.brokerLink = ownedBroker
 

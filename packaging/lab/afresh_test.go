@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestStartingAfresh follows start-afresh.md on a new deployment.
@@ -48,7 +49,7 @@ func TestStartingAfresh(t *testing.T) {
 	wantLogin := func(t *testing.T, host string) {
 		t.Helper()
 		r.As(t, "dave", "pim-ssh", "request", "root@"+host, "--why", "it works").Want(t, 0)
-		labtest.WaitFor(t, "a login to "+host, time.Minute, func() bool { return r.ssh(t, "dave", "root@"+host, "true").Code == 0 })
+		wait.Within(t, "a login to "+host, time.Minute, func() bool { return r.ssh(t, "dave", "root@"+host, "true").Code == 0 })
 	}
 	runStep(t, "downgrade", func(t *testing.T) { wantDowngradeRefused(t, r.Lab) })
 	r.followGuide(t, "operate/start-afresh.md", guideChecks{
@@ -81,9 +82,9 @@ func TestStartingAfresh(t *testing.T) {
 			r.after["pim-ssh host add db1"] = func(t *testing.T) {
 				wantWayOut(t, "db1")
 				shell = r.Begin(t, "dave", "sh", "-c", "cd old-kit; ssh -F ssh_config -i ../old-key db1")
-				labtest.WaitFor(t, "break-glass", time.Minute, func() bool { return strings.Contains(shell.Output(), "breakglass@") })
+				wait.Within(t, "break-glass", time.Minute, func() bool { return strings.Contains(shell.Output(), "breakglass@") })
 				shell.Type(t, "sudo pim-hostd join "+r.values["pim1.host.b1:7443.…"]+" --replace; echo status=$?")
-				labtest.WaitFor(t, "join", 2*time.Minute, func() bool { return strings.Contains(shell.Output(), "status=0") })
+				wait.Within(t, "join", 2*time.Minute, func() bool { return strings.Contains(shell.Output(), "status=0") })
 			}
 			follow()
 			wantLogin(t, "db1")

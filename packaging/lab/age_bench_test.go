@@ -18,6 +18,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 var (
@@ -144,7 +145,7 @@ func (s *agedLab) needGrant(b *testing.B) {
 
 func (s *agedLab) awaitLogin(b *testing.B) {
 	var last labtest.Result
-	labtest.Poll(5*time.Minute, func() bool {
+	wait.Poll(5*time.Minute, func() bool {
 		last = s.ssh(b, "alice", "postgres@db1", "true")
 		return last.Code == 0
 	})
@@ -354,9 +355,9 @@ func (s *agedLab) settledCPU(b *testing.B, machine, units string) float64 {
 	const idleShare = 0.02
 	used := func() float64 { return s.sum(b, machine, "systemctl show -P CPUUsageNSec "+units) / 1e6 }
 	var now float64
-	labtest.WaitFor(b, units+" to be idle", 5*time.Minute, func() bool {
+	wait.Within(b, units+" to be idle", 5*time.Minute, func() bool {
 		before := used()
-		<-time.After(window)
+		time.Sleep(window)
 		now = used()
 		return now-before < idleShare*ms(window)
 	})

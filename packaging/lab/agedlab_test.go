@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // The size of an agedLab, which does not depend on its age.
@@ -92,7 +93,7 @@ func (s *agedLab) bootstrap(b *testing.B, doc *policy.Document) {
 	for _, user := range []string{"alice", "bob", "dave", "frank"} {
 		s.pim(b, user, "account", "join", "/srv/chain", "--setup").Want(b, 0)
 	}
-	labtest.WaitFor(b, "the newest rules", time.Minute, func() bool {
+	wait.Within(b, "the newest rules", time.Minute, func() bool {
 		return s.pim(b, "dave", "cluster", "rules").Out == fmt.Sprintln(brokerevent.Rules)
 	})
 	s.Exec(b, "db1", s.joinCommand(b, "db1", "tier=db")...).Want(b, 0)
@@ -143,7 +144,7 @@ func (s *agedLab) publishHistory(b *testing.B, company *agingPolicy, revisions i
 func submitPatiently(b *testing.B, brokers *api.Client, proof statement.Proof) {
 	b.Helper()
 	var err error
-	labtest.Poll(time.Minute, func() bool {
+	wait.Poll(time.Minute, func() bool {
 		_, err = brokers.Submit(b.Context(), proof)
 		return err == nil || broker.KindOf(err) != broker.Unavailable
 	})

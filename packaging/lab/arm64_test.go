@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // emulator holds qemu-user and what it runs, on each machine.
@@ -38,7 +39,7 @@ func TestPlatformArm64(t *testing.T) {
 	// qemu translates code when it first runs. The agent can then miss the module's deadline, and is asked again.
 	wantRefusal := func(line string) {
 		t.Helper()
-		labtest.WaitFor(t, "the agent's own refusal of "+line, timeout, func() bool {
+		wait.Within(t, "the agent's own refusal of "+line, timeout, func() bool {
 			got := call(line+"echo ran").Want(t, 1)
 			if got.Out != "" {
 				t.Fatalf("%s started: %s", line, got.Out)
@@ -52,7 +53,7 @@ func TestPlatformArm64(t *testing.T) {
 
 	id := s.grant(t, "alice", "db-admin@db1", "1h", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	labtest.WaitFor(t, "alice's login", timeout, func() bool {
+	wait.Within(t, "alice's login", timeout, func() bool {
 		return s.ssh(t, "alice", "postgres@db1", "setsid -f sleep 7601 >/dev/null 2>&1").Code == 0
 	})
 	certificate := regexp.MustCompile(`\S+-cert-v01\S+ \S+`).FindString(s.As(t, "alice", "ssh-add", "-L").Want(t, 0).Out)
@@ -114,7 +115,7 @@ func (s platformLab) emulateService(t *testing.T, machine, unit, command string)
 	s.Put(t, machine, "/etc/systemd/system/"+unit+".service.d/arm64.conf", 0o644, []byte("[Service]\nExecStart=\nExecStart="+
 		emulator+command+"\nMemoryDenyWriteExecute=no\nWatchdogSec=5min\n"))
 	s.Exec(t, machine, "sh", "-c", "systemctl daemon-reload && systemctl restart "+unit).Want(t, 0)
-	labtest.WaitFor(t, "qemu to run "+unit, timeout, func() bool {
+	wait.Within(t, "qemu to run "+unit, timeout, func() bool {
 		got := s.Exec(t, machine, "sh", "-c", "cat /proc/$(systemctl show --value -p MainPID "+unit+")/cmdline")
 		return strings.Contains(got.Out, "qemu-aarch64")
 	})

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 var shownCode = regexp.MustCompile(`pim-ssh confirm ([0-9a-z]{4}-[0-9a-z]{4})`)
@@ -17,7 +18,7 @@ var shownCode = regexp.MustCompile(`pim-ssh confirm ([0-9a-z]{4}-[0-9a-z]{4})`)
 // codeShown waits for a new code on a terminal.
 func codeShown(t *testing.T, s *labtest.Session, before string) (code string) {
 	t.Helper()
-	labtest.WaitFor(t, "a code", time.Minute, func() bool {
+	wait.Within(t, "a code", time.Minute, func() bool {
 		if all := shownCode.FindAllStringSubmatch(s.Output(), -1); len(all) > 0 {
 			code = all[len(all)-1][1]
 		}
@@ -74,7 +75,7 @@ func (s fullLab) askOnTheHost(t *testing.T) {
 
 	shell.Type(t, "pim-ssh sudo -u postgres -- sh -c 'id -un; exit 7'; echo second=$?") // under a grant: at once
 	shell.Expect(t, "postgres\r\nsecond=7", time.Minute)
-	labtest.WaitFor(t, "the command on the record", time.Minute, func() bool {
+	wait.Within(t, "the command on the record", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out,
 			"requested db-admin: sudo -u root /usr/bin/systemctl restart postgresql")
 	})
@@ -101,7 +102,7 @@ func (s fullLab) phishedCodes(t *testing.T, code string) {
 	erin := s.Begin(t, "erin", "ssh", "-a", "-tt", "erin@db1",
 		"pim-ssh sudo --why 'alice, please confirm this' systemctl restart postgresql")
 	sent := codeShown(t, erin, "")
-	labtest.WaitFor(t, "alice's and erin's asks on the record", time.Minute,
+	wait.Within(t, "alice's and erin's asks on the record", time.Minute,
 		func() bool { return s.asksOnRecord(t) == 2 })
 	if got := s.pim(t, "alice", "confirm", sent, "--yes"); got.Code != 4 ||
 		!strings.Contains(got.Err, "if someone sent you this code, tell your security team") {

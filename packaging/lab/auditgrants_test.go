@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // What a real sshd and sudo did under a grant stands in one line, for the host that the auditor asks about.
@@ -25,11 +26,11 @@ func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
 		words := append([]string{"audit", "grants", "--host", "db1", "--role", "root", "--since", "1h"}, more...)
 		return strings.Join(strings.Fields(s.pim(t, "frank", words...).Want(t, 0).Out), " ")
 	}
-	labtest.WaitFor(t, "the line to count the login and the command", time.Minute, func() bool {
+	wait.Within(t, "the line to count the login and the command", time.Minute, func() bool {
 		return strings.HasSuffix(ask(), ": enough 1 login, 1 sudo run; ran: /usr/bin/id -un")
 	})
 	var line string
-	labtest.Poll(time.Minute, func() bool { // the record is published a moment after the index has it
+	wait.Poll(time.Minute, func() bool { // the record is published a moment after the index has it
 		line = ask("--no-index")
 		return strings.Contains(line, "1 login, 1 sudo run")
 	})

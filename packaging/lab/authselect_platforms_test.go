@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // rhelHost is an enrolled host with RHEL's layout. Its administrator selected sssd with-faillock with-sudo.
@@ -48,7 +48,7 @@ func (s rhelHost) sh(t *testing.T, script string) string {
 
 func (s rhelHost) await(t *testing.T, script string) {
 	t.Helper()
-	labtest.WaitFor(t, script, timeout, func() bool { return s.Exec(t, "db1", "bash", "-ec", script).Code == 0 })
+	wait.Within(t, script, timeout, func() bool { return s.Exec(t, "db1", "bash", "-ec", script).Code == 0 })
 }
 
 func (s rhelHost) reset(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // report reports a benchmark's median, and what the same takes when there is nothing to wait for.
@@ -62,7 +63,7 @@ func BenchmarkNextLeader(b *testing.B) {
 	var floor []time.Duration
 	for range 10 {
 		now := time.Now()
-		labtest.WaitFor(b, "an answer", time.Minute, func() bool { return c.nextAnswerAfter(now) != 0 })
+		wait.Within(b, "an answer", time.Minute, func() bool { return c.nextAnswerAfter(now) != 0 })
 		floor = append(floor, c.nextAnswerAfter(now))
 	}
 	took, _ := c.killLeaders(b, mathrand.New(mathrand.NewPCG(seed, 9)), max(b.N, 15))

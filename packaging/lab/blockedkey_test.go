@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // stolenKey is a lab where a thief has bob's key. db1 is Debian 12, web1 Debian 13.
@@ -60,7 +61,7 @@ func (s *stolenKey) opens(t *testing.T, way, host string) bool {
 func (s *stolenKey) wantThief(t *testing.T, host string, open bool) {
 	t.Helper()
 	s.AwaitSSHD(t, host)
-	labtest.Poll(timeout, func() bool { return s.opens(t, "-i stolen bob", host) == open })
+	wait.Poll(timeout, func() bool { return s.opens(t, "-i stolen bob", host) == open })
 	for sentence, way := range thiefsWays {
 		if s.opens(t, way, host) != open {
 			t.Errorf("%s, by %s: want open = %v", host, sentence, open)
@@ -100,7 +101,7 @@ Match all
 		s.wantThief(t, host, true)
 	}
 	s.root(t, "db1", "usermod -aG disk erin; systemctl restart pim-hostd")
-	labtest.WaitFor(t, "the removal of bob's key to name erin's account", timeout, func() bool {
+	wait.Within(t, "the removal of bob's key to name erin's account", timeout, func() bool {
 		got := s.As(t, "dave", "sh", "-c", "cp policy.yaml try.yaml; "+
 			"pim-ssh policy person key bob --remove all --add /etc/ssh/ssh_host_ed25519_key.pub --policy try.yaml")
 		return strings.Contains(got.Err, "can log in as erin on db1, through /home/erin/.ssh/authorized_keys")
@@ -150,7 +151,7 @@ func (s *stolenKey) nextGrant(t *testing.T) {
 			t.Fatalf("%s says: %s", host, got.Err)
 		}
 		s.ssh(t, "bob", host, command)
-		labtest.WaitFor(t, "bob's sudo on "+host, timeout,
+		wait.Within(t, "bob's sudo on "+host, timeout,
 			func() bool { return s.ssh(t, "bob", host, "sudo -n id -un").Out == "root\n" })
 		s.root(t, host, "test ! -e /tmp/rooted")
 	}
@@ -164,7 +165,7 @@ func (s *stolenKey) damage(t *testing.T) {
 	s.ssh(t, "alice", "db1", "true").Want(t, 0)
 	s.Start(t, "db1")
 	s.wantThief(t, "db1", false)
-	labtest.WaitFor(t, "the repair among db1's findings", timeout, func() bool {
+	wait.Within(t, "the repair among db1's findings", timeout, func() bool {
 		return strings.Contains(s.pim(t, "dave", "host", "show", "db1").Out, "blocked_keys_repaired")
 	})
 }
@@ -183,7 +184,7 @@ func (s *stolenKey) reboot(t *testing.T) {
 func (s *stolenKey) observe(t *testing.T) {
 	s.root(t, "db1", "pim-hostd observe")
 	s.wantThief(t, "db1", true)
-	labtest.WaitFor(t, "key block to name db1", timeout, func() bool {
+	wait.Within(t, "key block to name db1", timeout, func() bool {
 		got := s.pim(t, "dave", "key", "block", string(s.Get(t, "db1", "/etc/ssh/stolen")), "--why", "again").Want(t, 0)
 		return strings.Contains(got.Err, "db1 is in observe mode") && strings.Contains(got.Err, "can log in as erin on db1")
 	})

@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // A host whose policy has custodians enforces only once they can enter it. Enforce lists what it refuses from now on,
@@ -57,7 +57,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 	s.AwaitSSHD(t, host)
 	purge := append(s.custodianSSH(host, "c1", "c2"), "sudo -n apt-get purge -y pim-ssh-host") // as custodians
 	s.Exec(t, "desk", purge...).Want(t, 0)
-	labtest.WaitFor(t, "their session to be over", timeout, func() bool {
+	wait.Within(t, "their session to be over", timeout, func() bool {
 		return s.processesMatching(t, host, "breakglass") == ""
 	})
 	s.root(t, host, "apt-get purge -y pim-ssh; rm -rf /etc/pim-ssh").Want(t, 0)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // leavesNothing has custodians schedule jobs and pipe 100 MB through sudo, in the fifth entry of a host.
@@ -27,7 +27,7 @@ func (s *hostLab) leavesNothing(t *testing.T, host string, enter func(line strin
 			t.Errorf("%s was reported as %s, and is %s", dir, sum, got)
 		}
 	}
-	labtest.WaitFor(t, "root's job in the journal", timeout, func() bool {
+	wait.Within(t, "root's job in the journal", timeout, func() bool {
 		return s.root(t, host, "journalctl -q -p alert -t pim-ssh | grep -q 'e-5 and still run after it; review them: .*/atjobs/'").Code == 0
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // shownEntry is an entry as pim-ssh show prints it.
@@ -32,7 +33,7 @@ func TestEntriesReachTheRecord(t *testing.T) {
 	}
 	s.Kill(t, host)
 	enter("sudo -n id")
-	labtest.WaitFor(t, "the session's end", timeout, func() bool {
+	wait.Within(t, "the session's end", timeout, func() bool {
 		return s.root(t, host, "test -e /var/lib/pim-ssh/entries/1.left").Code == 0
 	})
 	sum, _, _ := strings.Cut(s.root(t, host, "cat /var/lib/pim-ssh/recordings/00/00/01/* | sha256sum").Out, " ")
@@ -66,7 +67,7 @@ func TestEntriesReachTheRecord(t *testing.T) {
 	}
 	s.Exec(t, "desk", append(slices.Clone(custodiansSSH), "-i", "/root/custodians/c1", "breakglass@"+host,
 		"true")...).Want(t, 255)
-	labtest.WaitFor(t, "the refusal in the record", timeout, func() bool {
+	wait.Within(t, "the refusal in the record", timeout, func() bool {
 		return strings.Contains(s.As(t, "frank", "pim-ssh", "audit", "list").Out, "session refused for breakglass")
 	})
 	s.As(t, "frank", "pim-ssh", "audit", "verify").Want(t, 0)
@@ -78,7 +79,7 @@ func (s *hostLab) awaitEntry(t *testing.T, id string, wanted func(shownEntry) bo
 	t.Helper()
 	var got shownEntry
 	var output labtest.Result
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		output = s.As(t, "dave", "pim-ssh", "show", id, "-o", "json")
 		return output.Code == 0 && json.Unmarshal([]byte(output.Out), &got) == nil && wanted(got)
 	}) {

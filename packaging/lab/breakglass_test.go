@@ -16,7 +16,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // revise gives a host the next policy, signed by its stewards and by these custodians.
@@ -70,7 +70,7 @@ func (s *hostLab) custodianSSH(host string, keys ...string) []string {
 func (s *hostLab) breakglassReady(t testing.TB, host string, number int) {
 	t.Helper()
 	applied := fmt.Sprintf(`grep -qw '"revision":%d' /var/lib/pim-ssh/host/in-step`, s.deployment.Chain.Ref().Revision)
-	labtest.WaitFor(t, "the policy on "+host, timeout, func() bool { return s.root(t, host, applied).Code == 0 })
+	wait.Within(t, "the policy on "+host, timeout, func() bool { return s.root(t, host, applied).Code == 0 })
 	s.root(t, host, fmt.Sprintf("test $(grep -c ^restrict /etc/ssh/pim-ssh-breakglass) = %d && "+
 		"grep -q 'pam_pim.so breakglass' /etc/pam.d/sudo-i && systemctl cat pim-breakglass@1-1", number)).Want(t, 0)
 	s.AwaitSSHD(t, host)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // changingBrokers is a lab in which the role web-deploy wants a code, and alice has enrolled one.
@@ -35,7 +36,7 @@ func (c *changingBrokers) askWith(t *testing.T, code string) labtest.Result {
 // wantCodesTaken waits until alice is told that her codes work, and uses a recovery code.
 func (c *changingBrokers) wantCodesTaken(t *testing.T) {
 	t.Helper()
-	labtest.WaitFor(t, "every broker to check alice's codes", time.Minute, func() bool {
+	wait.Within(t, "every broker to check alice's codes", time.Minute, func() bool {
 		return c.pim(t, "alice", "totp", "status").Out == "enrolled\n"
 	})
 	c.askWith(t, c.recovery[0]).Want(t, 0)
@@ -67,7 +68,7 @@ func (c *changingBrokers) replace(t *testing.T, broker string) {
 	c.Exec(t, broker, "systemctl", "enable", "--now", "pim-brokerd").Want(t, 0)
 	c.As(t, "dave", strings.Fields(add)...).Want(t, 0)
 	votes := regexp.MustCompile(`(?m)^` + broker + ` +voter(, leads)? +yes `)
-	labtest.WaitFor(t, broker+" to vote", time.Minute, func() bool {
+	wait.Within(t, broker+" to vote", time.Minute, func() bool {
 		return votes.MatchString(c.pim(t, "dave", "cluster", "status").Out)
 	})
 }
@@ -75,7 +76,7 @@ func (c *changingBrokers) replace(t *testing.T, broker string) {
 // makeLead restarts the leader until this broker leads.
 func (c *changingBrokers) makeLead(t *testing.T, broker string) {
 	t.Helper()
-	labtest.WaitFor(t, broker+" to lead", 3*time.Minute, func() bool {
+	wait.Within(t, broker+" to lead", 3*time.Minute, func() bool {
 		leader := c.awaitBrokers(t)
 		if leader != broker {
 			c.Exec(t, leader, "systemctl", "restart", "pim-brokerd").Want(t, 0)
@@ -130,7 +131,7 @@ func TestBrokerGetsNewKeys(t *testing.T) {
 	c.newKey(t, "ca", "ca.old")
 	c.awaitPolicy(t, "db1", "revision=3")
 	c.pim(t, "alice", "cert", grant).Want(t, 0)
-	labtest.WaitFor(t, "her grant to open ssh with the new key", time.Minute, func() bool {
+	wait.Within(t, "her grant to open ssh with the new key", time.Minute, func() bool {
 		return c.ssh(t, "alice", "postgres@db1", "true").Code == 0
 	})
 	c.wantRecovered(t, time.Now())
@@ -155,7 +156,7 @@ func (c *changingBrokers) restoreOnly(t *testing.T, file string) {
 func (c *changingBrokers) awaitDoctor(t *testing.T, host, id string) {
 	t.Helper()
 	var doctor string
-	labtest.WaitFor(t, "doctor on "+host+" to name "+id, time.Minute, func() bool {
+	wait.Within(t, "doctor on "+host+" to name "+id, time.Minute, func() bool {
 		doctor = c.Exec(t, host, "pim-hostd", "doctor").Out
 		return strings.Contains(doctor, id)
 	})
@@ -167,7 +168,7 @@ func (c *changingBrokers) awaitDoctor(t *testing.T, host, id string) {
 
 func (c *changingBrokers) awaitOutput(t *testing.T, words string, command ...string) {
 	t.Helper()
-	labtest.WaitFor(t, strings.Join(command, " ")+" to say "+words, time.Minute, func() bool {
+	wait.Within(t, strings.Join(command, " ")+" to say "+words, time.Minute, func() bool {
 		got := c.pim(t, "dave", command...)
 		return strings.Contains(got.Out+got.Err, words)
 	})
@@ -211,7 +212,7 @@ func TestRestoreOntoANewBroker(t *testing.T) {
 	c.Exec(t, "b1", "sh", "-ec", "systemctl stop pim-brokerd; mv "+brokerDir+" /root/lost").Want(t, 0)
 	c.signNewKeys(t, "b1")
 	c.everybodyJoins(t)
-	labtest.WaitFor(t, "web1's token to be over", 2*time.Minute, func() bool { return time.Now().After(tokenOver) })
+	wait.Within(t, "web1's token to be over", 2*time.Minute, func() bool { return time.Now().After(tokenOver) })
 	c.restoreOnly(t, "/home/dave/epoch2")
 	restored := time.Now()
 	c.review(t, "e-1@db1")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestCustodiansRestartABrokerThatIsUnderGrants follows deploy/protect-admins.md. So the broker's machine enrols inside
@@ -16,7 +17,7 @@ func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "1", "--unrecorded"))
-	labtest.WaitFor(t, "db1 to say which policies it reads", timeout, func() bool {
+	wait.Within(t, "db1 to say which policies it reads", timeout, func() bool {
 		return strings.Contains(r.pim(t, "dave", "host", "list").Out, "ready")
 	})
 	r.typeAs(t, "dave", "pim-ssh policy set 'stewards.people=[carol, dave]'")
@@ -73,14 +74,14 @@ func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
 // wantBrokerIsBack checks that grants work again, and that the custodians' session on b1 waits for its review.
 func (r *guideReader) wantBrokerIsBack(t *testing.T) {
 	t.Helper()
-	labtest.WaitFor(t, "the broker to answer", time.Minute, func() bool { return r.pim(t, "alice", "status").Code == 0 })
+	wait.Within(t, "the broker to answer", time.Minute, func() bool { return r.pim(t, "alice", "status").Code == 0 })
 	r.grant(t, "alice", "db-admin@db1", "10m", "bob")
 	r.grant(t, "dave", "broker-admin@b1", "10m", "bob")
 	for person, login := range map[string]string{"alice": "postgres@db1", "dave": "root@b1"} {
-		labtest.WaitFor(t, person+" to log in as "+login, time.Minute, func() bool { return r.ssh(t, person, login, "id").Code == 0 })
+		wait.Within(t, person+" to log in as "+login, time.Minute, func() bool { return r.ssh(t, person, login, "id").Code == 0 })
 	}
 	r.approve(t, r.ask(t, "frank", "auditor", "10m"), "carol")
-	labtest.WaitFor(t, "the custodians' session in frank's inbox", time.Minute, func() bool {
+	wait.Within(t, "the custodians' session in frank's inbox", time.Minute, func() bool {
 		return strings.Contains(r.pim(t, "frank", "inbox").Out, "@b1")
 	})
 	r.pim(t, "frank", "audit", "verify").Want(t, 0)

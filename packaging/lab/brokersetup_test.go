@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // wantOnB1 runs a script on b1, and checks its exit code and a part of its output.
@@ -22,7 +23,7 @@ func wantOnB1(t *testing.T, l *labtest.Lab, script string, code int, want string
 func checkBrokerWaitsForItsAddress(t *testing.T, l *labtest.Lab) {
 	wantOnB1(t, l, `sed -i 's/^listen:.*/listen: 192.0.2.7:7443/' /etc/pim-ssh/broker.yaml
 		systemctl restart --no-block pim-brokerd`, 0, "")
-	labtest.WaitFor(t, "b1 to miss its address", timeout, func() bool {
+	wait.Within(t, "b1 to miss its address", timeout, func() bool {
 		return strings.Contains(l.Journal(t, "b1", "pim-brokerd"), "cannot assign requested address")
 	})
 	wantOnB1(t, l, `ip address add 192.0.2.7/32 dev lo

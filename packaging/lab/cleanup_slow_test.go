@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 func TestLabLeavesNothing(t *testing.T) {
@@ -93,7 +93,7 @@ func TestLabLeavesNothing(t *testing.T) {
 			if err := coming.Start(); err != nil {
 				t.Fatal(err)
 			}
-			labtest.WaitFor(t, "up at work", time.Minute, func() bool {
+			wait.Within(t, "up at work", time.Minute, func() bool {
 				return len(processes(t, fmt.Sprintf("trace%d/up", os.Getpid()))) > 0
 			})
 			mustRun(t, lab("down"))
@@ -123,7 +123,7 @@ func TestLabLeavesNothing(t *testing.T) {
 			before := leftBehind(t, name)
 			live(t, lab)
 			var diff string
-			if !labtest.Poll(time.Minute, func() bool {
+			if !wait.Poll(time.Minute, func() bool {
 				diff = cmp.Diff(before, leftBehind(t, name))
 				return diff == ""
 			}) {

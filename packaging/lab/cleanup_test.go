@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // upTimes are times after the start of `lab up`, which takes a second or two.
@@ -81,7 +82,7 @@ func TestLabEndsWithItsTest(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = child.Wait()
-	labtest.WaitFor(t, "the lab of a killed test gone", time.Minute, func() bool {
+	wait.Within(t, "the lab of a killed test gone", time.Minute, func() bool {
 		_, err := os.Stat("/run/pim-lab/" + name)
 		return os.IsNotExist(err) && len(processes(t, name)) == 0
 	})

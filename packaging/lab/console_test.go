@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // serialLogin makes its terminal the machine's serial line, as nspawn makes a terminal /dev/console, and runs login
@@ -35,7 +36,7 @@ func TestRootLogsInAtTheConsole(t *testing.T) {
 	if !strings.Contains(entry, "\nservice: login\naccount: root\n") || !strings.HasSuffix(entry, "\ntty: ttyS0\n") {
 		t.Errorf("the entry is\n%s", entry)
 	}
-	labtest.WaitFor(t, "the host's own alarm", timeout, func() bool {
+	wait.Within(t, "the host's own alarm", timeout, func() bool {
 		return s.root(t, host, "grep -q 'CONSOLE: root' /root/rang").Code == 0
 	})
 	output := s.root(t, host, "journalctl -q -o cat -p alert -t pim-ssh").Out
@@ -48,13 +49,13 @@ func TestRootLogsInAtTheConsole(t *testing.T) {
 
 	s.Start(t, host)
 	s.revise(t, host, func(doc *policy.Document) { doc.Console = policy.ConsoleRefuses })
-	labtest.WaitFor(t, "the new policy", timeout, func() bool {
+	wait.Within(t, "the new policy", timeout, func() bool {
 		return s.root(t, host, "test -e /var/lib/pim-ssh/enforcing/.console-refused").Code == 0
 	})
 	s.consoleLogin(t, host, serialLogin).Expect(t, "Permission denied", timeout)
 
 	s.revise(t, host, func(doc *policy.Document) { doc.Console = "" })
-	labtest.WaitFor(t, "the console that opens again", timeout, func() bool {
+	wait.Within(t, "the console that opens again", timeout, func() bool {
 		return s.root(t, host, "test ! -e /var/lib/pim-ssh/enforcing/.console-refused").Code == 0
 	})
 	s.consoleLogin(t, host, serialLogin).Expect(t, "root@", timeout)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // web1 gets db1's machine-id and state, with a live grant in it.
@@ -23,7 +24,7 @@ func TestACopyOfARunningHostIsRefused(t *testing.T) {
 
 	s.awaitSuccess(t, "web1", "root", "pim-hostd doctor | grep -q 'is a clone of another running host'")
 	s.ExecAs(t, "web1", "alice", "sudo", "-n", "true").Refused(t)
-	labtest.WaitFor(t, "an alarm", timeout, func() bool {
+	wait.Within(t, "an alarm", timeout, func() bool {
 		return strings.Contains(s.Journal(t, "b1", "pim-brokerd"), "machine_copied")
 	})
 	s.awaitSuccess(t, "db1", "root", "pim-hostd doctor | grep -q machine_copied")

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // unblock starts with the session that victor made while he was blocked.
@@ -17,7 +17,7 @@ func (s directoryLab) unblock(t *testing.T) {
 	s.pim(t, "dave", "unblock", "victor@corp", "--why", "new laptop").Want(t, 0)
 	wantSaid(t, s.tryToAsk(t, "victor", "db-admin@db1").Want(t, 3), "pim-ssh login --fresh")
 	wantSaid(t, s.pim(t, "victor", "login").Want(t, 3), "pim-ssh login --fresh") // by the browser's cookie
-	labtest.WaitFor(t, "a login that is newer than the unblock", 2*timeout, func() bool {
+	wait.Within(t, "a login that is newer than the unblock", 2*timeout, func() bool {
 		return s.pim(t, "victor", "login", "--fresh").Code == 0
 	})
 }
@@ -42,7 +42,7 @@ func (s directoryLab) hook(t *testing.T) {
 		s.awaitRunning(t, "db1", leaver.command)
 		began := time.Now()
 		s.As(t, "mallory", leaver.hook...).Want(t, 0)
-		labtest.WaitFor(t, "the end of the root shell", timeout, func() bool { return len(s.running(t, "db1", leaver.command)) == 0 })
+		wait.Within(t, "the end of the root shell", timeout, func() bool { return len(s.running(t, "db1", leaver.command)) == 0 })
 		t.Logf("%s was out %s after the hook started", leaver.name, time.Since(began).Round(time.Millisecond))
 		s.wantNoAccess(t, leaver.name, "db1", "root")
 	}

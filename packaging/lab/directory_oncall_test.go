@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/lab/pagerdutytest"
+	"pim-ssh/packaging/wait"
 )
 
 // dayBeforeOnCall seats two new users at the desks of yann and wanda. Their SSO sessions expire with the leaver's.
@@ -66,7 +67,7 @@ func (s directoryLab) onCall(t *testing.T) {
 	nick := sshAsRoot("wanda", "nick")
 	notOnCall := regexp.MustCompile(`(r-\w+): not approved: nick@corp is not on call`)
 	var logged []string
-	labtest.WaitFor(t, "the bot to leave nick's request", timeout, func() bool {
+	wait.Within(t, "the bot to leave nick's request", timeout, func() bool {
 		logged = notOnCall.FindStringSubmatch(s.Journal(t, "desk", "pim-ssh-oncall"))
 		return logged != nil
 	})

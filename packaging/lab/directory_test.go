@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // directoryLab is a lab with a provider. db1 is Debian 13 with sssd; web1 is Debian 12 and knows nobody from the
@@ -99,7 +100,7 @@ func (s directoryLab) awaitLogin(t *testing.T, person, destination string) {
 	account, _, _ := strings.Cut(destination, "@")
 	var got labtest.Result
 	// A host asks the provider once a minute at most.
-	if !labtest.Poll(2*timeout, func() bool {
+	if !wait.Poll(2*timeout, func() bool {
 		got = s.ssh(t, person, destination, "id -un")
 		return got.Out == account+"\n"
 	}) {
@@ -206,7 +207,7 @@ func (s directoryLab) approverAndAuditor(t *testing.T) {
 	wantSaid(t, s.pim(t, "xavier", "approve", "--yes", id).Want(t, 0), "a compromised corp could obtain this role alone")
 	s.awaitLogin(t, "zoe", "deploy@web1")
 	s.pim(t, "zoe", "return", grantOf(id)).Want(t, 0)
-	labtest.WaitFor(t, "xavier's approval in what wanda reads", timeout, func() bool {
+	wait.Within(t, "xavier's approval in what wanda reads", timeout, func() bool {
 		return strings.Contains(s.pim(t, "wanda", "audit", "list").Want(t, 0).Out, "xavier@corp")
 	})
 	wantSaid(t, s.pim(t, "xavier", "audit", "list").Want(t, 3), "not an auditor")
@@ -255,7 +256,7 @@ func (s directoryLab) ownAccount(t *testing.T) {
 		s.ssh(t, "zoe", own, "true").Want(t, 255)
 		id := s.grant(t, "zoe", way.role+"@"+way.host, "20m", way.approver)
 		s.awaitLogin(t, "zoe", own)
-		labtest.WaitFor(t, "sudo from "+own, timeout, func() bool {
+		wait.Within(t, "sudo from "+own, timeout, func() bool {
 			return s.ssh(t, "zoe", own, "sudo -n -u "+way.account+" id -un").Out == way.account+"\n"
 		})
 		s.ssh(t, "zoe", "yann@"+way.host, "true").Want(t, 255)
@@ -269,13 +270,13 @@ func (s directoryLab) listedKeysOnly(t *testing.T) {
 	const line = "listed_keys_only: {hosts: any}\n"
 	awaitPassword := func() {
 		t.Helper()
-		labtest.WaitFor(t, "zoe's password to open her account", timeout, func() bool {
+		wait.Within(t, "zoe's password to open her account", timeout, func() bool {
 			return s.byPassword(t, "zoe", "echo in").Out == "in\n"
 		})
 	}
 	awaitPassword()
 	s.revise(t, "roles:\n", line+"roles:\n")
-	labtest.WaitFor(t, "the PAM module to refuse zoe's password", timeout, func() bool { // ssh also fails while sshd reloads
+	wait.Within(t, "the PAM module to refuse zoe's password", timeout, func() bool { // ssh also fails while sshd reloads
 		return s.byPassword(t, "zoe", "echo in").Out != "in\n" &&
 			s.Exec(t, "db1", "sh", "-c", "journalctl -q -o cat | grep -q 'pam_pim.*refused zoe'").Code == 0
 	})
@@ -320,7 +321,7 @@ func (s directoryLab) providerDown(t *testing.T) {
 		return strings.TrimSpace(s.Exec(t, "db1", "ps", "-o", "uid=", "-C", program).Out)
 	}
 	var fetcher string
-	labtest.WaitFor(t, "pim-keyfetch on db1", 2*timeout, func() bool {
+	wait.Within(t, "pim-keyfetch on db1", 2*timeout, func() bool {
 		fetcher = uidOf("pim-keyfetch")
 		return fetcher != ""
 	})
@@ -330,11 +331,11 @@ func (s directoryLab) providerDown(t *testing.T) {
 	s.Kill(t, "idp")
 
 	wantSaid(t, s.pim(t, "xavier", "login").Want(t, 69), "identity provider corp at https://idp is down")
-	labtest.WaitFor(t, "host list to name the provider", 2*timeout, func() bool {
+	wait.Within(t, "host list to name the provider", 2*timeout, func() bool {
 		return strings.Contains(s.pim(t, "dave", "host", "list").Err, "cannot fetch the keys of the identity provider corp")
 	})
 	var refused labtest.Result
-	labtest.Poll(timeout, func() bool { // ssh goes on without the reason when brokers are slow
+	wait.Poll(timeout, func() bool { // ssh goes on without the reason when brokers are slow
 		refused = s.pim(t, "victor", "ssh", "postgres@db1", "true").Want(t, 255)
 		return strings.Contains(refused.Err, "the identity provider corp")
 	})
@@ -353,7 +354,7 @@ func (s directoryLab) block(t *testing.T) {
 	runs := s.keepSession(t, "victor", "7932")
 	s.pim(t, "carol", "subject", "block", "victor@corp", "--why", "no operator").Refused(t)
 	s.pim(t, "dave", "subject", "block", "victor@corp", "--why", "INC-53").Want(t, 0)
-	labtest.WaitFor(t, "the end of victor's session", timeout, func() bool { return !runs() })
+	wait.Within(t, "the end of victor's session", timeout, func() bool { return !runs() })
 	s.wantNoAccess(t, "victor", "db1", "postgres")
 	s.pim(t, "victor", "login", "--fresh")
 	wantSaid(t, s.tryToAsk(t, "victor", "db-admin@db1").Refused(t), "blocked")
@@ -393,7 +394,7 @@ func (s directoryLab) crowd(t *testing.T) {
 func (s directoryLab) leaver(t *testing.T) {
 	last := s.login(t, "zoe", "--fresh")
 	s.change(t, "remove", "zoe")
-	labtest.WaitFor(t, "sssd to forget zoe", timeout, func() bool { return s.Exec(t, "db1", "id", "zoe").Code != 0 })
+	wait.Within(t, "sssd to forget zoe", timeout, func() bool { return s.Exec(t, "db1", "id", "zoe").Code != 0 })
 	s.byPassword(t, "zoe", "true").Want(t, 255)
 
 	// The provider gives her browser's session a new token with her old group, and tells truly when she signed in.
@@ -429,7 +430,7 @@ func (s directoryLab) leaver(t *testing.T) {
 
 func (s directoryLab) verify(t *testing.T) {
 	var got labtest.Result
-	labtest.Poll(timeout, func() bool { // the broker has just started
+	wait.Poll(timeout, func() bool { // the broker has just started
 		got = s.pim(t, "frank", "audit", "verify")
 		return got.Code != 69
 	})

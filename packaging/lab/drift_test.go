@@ -13,7 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // grantsThatWork is what works on a host under three grants. The role of the third is withheld beside any finding.
@@ -38,7 +38,7 @@ func TestThreatHostDrift(t *testing.T) {
 	login := slices.Concat([]string{"ssh"}, s.putKey(t, host, "k", key, s.deployment.Certificate(d, key, nil)),
 		[]string{"postgres@localhost"})
 	// Without a restart of the agent or another enforce.
-	labtest.WaitFor(t, "a new exemption to count", timeout, func() bool {
+	wait.Within(t, "a new exemption to count", timeout, func() bool {
 		return s.root(t, host, "grep -q backup /etc/sudoers.d/zz-pim-ssh").Code == 0
 	})
 	s.BeginLab(t, "exec", host, "--as", "backup", "--", "sudo", "-n", "sleep", "7900")
@@ -94,7 +94,7 @@ func (s *hostLab) plantFinding(t *testing.T, host string, h hole, login []string
 	}
 	var got grantsThatWork
 	starts := func(want grantsThatWork) bool {
-		return labtest.Poll(timeout, func() bool { got = now(); return got == want })
+		return wait.Poll(timeout, func() bool { got = now(); return got == want })
 	}
 	if !starts(grantsThatWork{true, true, true}) {
 		t.Fatalf("before the finding: %+v", got)
@@ -126,7 +126,7 @@ func (s *hostLab) caForEverybody(t *testing.T, host string, h hole, d broker.Dos
 			[]string{"bob@localhost", "true"})...).Code == 0
 	}
 	s.plantHole(t, host, h, "systemctl reload ssh").Want(t, 0)
-	labtest.WaitFor(t, "our keys to be gone", timeout,
+	wait.Within(t, "our keys to be gone", timeout,
 		func() bool { return s.root(t, host, "! grep -q ^ssh- /etc/ssh/pim-ssh-ca.pub").Code == 0 })
 	s.awaitEnforce(t, host)
 	if enters() {
@@ -135,7 +135,7 @@ func (s *hostLab) caForEverybody(t *testing.T, host string, h hole, d broker.Dos
 	s.awaitSudo(t, host)
 	s.removeHole(t, host, h)
 	s.root(t, host, "systemctl reload ssh").Want(t, 0)
-	labtest.WaitFor(t, "our keys to be back", timeout,
+	wait.Within(t, "our keys to be back", timeout,
 		func() bool { return s.root(t, host, "grep -q ^ssh- /etc/ssh/pim-ssh-ca.pub").Code == 0 })
 }
 
@@ -145,7 +145,7 @@ func (s *hostLab) oldSudo(t *testing.T, host string, h hole) {
 	h.plant = strings.ReplaceAll(h.plant, "freeze;", "")
 	s.plantHole(t, host, h, "").Want(t, 0)
 	var output string
-	labtest.WaitFor(t, "sudo to be refused", timeout, func() bool {
+	wait.Within(t, "sudo to be refused", timeout, func() bool {
 		got := s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "true")
 		output = got.Err
 		return got.Code != 0
@@ -177,7 +177,7 @@ func TestEnforcedFilesAreRepaired(t *testing.T) {
 		rm /var/lib/pim-ssh/enforcing/postgres && sed -i /postgres/d /etc/cron.deny && systemctl unmask -q user@$(id -u postgres).service &&
 		systemctl kill -s CONT pim-hostd.service`).Want(t, 0)
 	var diff string
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		diff = cmp.Diff(before, etc())
 		return s.root(t, host,
 			"test -e /var/lib/pim-ssh/enforcing/postgres && grep -qx postgres /etc/cron.deny && ! pgrep -u deploy -x "+
@@ -199,11 +199,11 @@ func TestEnforcedFilesAreRepaired(t *testing.T) {
 func (s *hostLab) stuckEnforce(t *testing.T, host string) {
 	s.awaitEnforce(t, host)
 	s.root(t, host, "systemd-run -q --unit=holder flock /run/pim-ssh/enforce.lock sleep infinity").Want(t, 0)
-	labtest.WaitFor(t, "the lock held", timeout, func() bool {
+	wait.Within(t, "the lock held", timeout, func() bool {
 		return s.root(t, host, "flock -n /run/pim-ssh/enforce.lock true").Code != 0
 	})
 	s.root(t, host, "rm /var/lib/pim-ssh/host/in-step && systemctl restart pim-hostd").Want(t, 0)
-	labtest.WaitFor(t, "enforce started by the agent", timeout, func() bool {
+	wait.Within(t, "enforce started by the agent", timeout, func() bool {
 		return s.root(t, host, "grep -q . /sys/fs/cgroup/system.slice/pim-hostd-enforce.service/cgroup.procs").Code == 0
 	})
 	if got := s.show(t, host, "pim-hostd-enforce", "TimeoutStartUSec", "TimeoutStopUSec"); !strings.Contains(got,
@@ -214,10 +214,10 @@ func (s *hostLab) stuckEnforce(t *testing.T, host string) {
 		"bob")))
 	// What systemd would do after the timeout.
 	s.root(t, host, "systemctl stop pim-hostd-enforce && systemctl stop holder").Want(t, 0)
-	labtest.WaitFor(t, "the failure in the journal", timeout, func() bool {
+	wait.Within(t, "the failure in the journal", timeout, func() bool {
 		return strings.Contains(s.Journal(t, host, "pim-hostd"), "cannot apply the current policy to this host's configuration; trying again")
 	})
-	labtest.WaitFor(t, "another one, which gets there", timeout, func() bool {
+	wait.Within(t, "another one, which gets there", timeout, func() bool {
 		return s.root(t, host, "test -e /var/lib/pim-ssh/host/in-step").Code == 0
 	})
 }
@@ -237,7 +237,7 @@ func (s *hostLab) reloadsOfSSHD(t *testing.T, host string) {
 		before := s.show(t, host, "ssh", "ExecReload") // it has the pids of the last reload
 		s.root(t, host, change+" && rm "+applied+" && systemctl reset-failed && "+
 			"systemctl start pim-hostd.socket pim-hostd.service").Want(t, 0)
-		labtest.WaitFor(t, "the repair", timeout, func() bool { return s.root(t, host, "test -e "+applied).Code == 0 })
+		wait.Within(t, "the repair", timeout, func() bool { return s.root(t, host, "test -e "+applied).Code == 0 })
 		if got := s.show(t, host, "ssh", "ExecReload") != before; got != want {
 			t.Errorf("%s: sshd is reloaded: %v, want %v", change, got, want)
 		}
@@ -247,7 +247,7 @@ func (s *hostLab) reloadsOfSSHD(t *testing.T, host string) {
 // awaitEnforce waits until no enforce of the agent runs, and sshd answers.
 func (s *hostLab) awaitEnforce(t *testing.T, host string) {
 	t.Helper()
-	labtest.WaitFor(t, "the agent's enforce to end", timeout, func() bool {
+	wait.Within(t, "the agent's enforce to end", timeout, func() bool {
 		return s.root(t, host, "systemctl is-active pim-hostd-enforce").Out == "inactive\n"
 	})
 	s.AwaitSSHD(t, host)

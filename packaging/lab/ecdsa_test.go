@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // fipsAlgorithms are lines for sshd and for ssh that leave only ECDSA and RSA with SHA-2, as a FIPS policy does.
@@ -74,7 +75,7 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 	s.pim(t, "dave", "host", "remove", "db1", "--why", "an ECDSA identity", "--yes").Want(t, 0)
 	s.Put(t, "db1", "/root/token", 0o600, []byte(onDesk("dave",
 		"pim-ssh -q host token db1 --label tier=db --address 10.77.0.21 -o again.token >&2; cat again.token")))
-	labtest.WaitFor(t, "the host to take a new token", timeout, func() bool {
+	wait.Within(t, "the host to take a new token", timeout, func() bool {
 		return s.Exec(t, "db1", "pim-hostd", "enrol", "/root/token", "--key-type", "ecdsa").Code == 0
 	})
 	s.root(t, "systemctl restart pim-hostd; ssh-keygen -l -f $(find /var/lib/pim-ssh -name identity) | grep ECDSA")
@@ -105,7 +106,7 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 func (s platformLab) awaitLogin(t *testing.T) {
 	t.Helper()
 	var got labtest.Result
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		s.pim(t, "alice", "roles")
 		got = s.ssh(t, "alice", "postgres@db1", "true")
 		return got.Code == 0

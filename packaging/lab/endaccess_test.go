@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const fleetRole = `
@@ -33,7 +34,7 @@ func TestRevokedAccessEndsAndStaysEnded(t *testing.T) {
 	}
 	works := func(t *testing.T, g heldGrant) bool { return s.As(t, g.Person, append(g.ssh(), "true")...).Code == 0 }
 	awaitLogin := func(t *testing.T, g heldGrant) {
-		labtest.WaitFor(t, "a login under "+g.ID, time.Minute, func() bool { return works(t, g) })
+		wait.Within(t, "a login under "+g.ID, time.Minute, func() bool { return works(t, g) })
 	}
 
 	t.Run("by the first ID, after its extension has begun", func(t *testing.T) {
@@ -42,7 +43,7 @@ func TestRevokedAccessEndsAndStaysEnded(t *testing.T) {
 		awaitLogin(t, first)
 		s.Begin(t, "alice", append(first.ssh(), stubborn+"exec sleep 7941")...)
 		s.awaitRunning(t, "db1", "sleep 7941")
-		labtest.WaitFor(t, "the extension to begin", time.Minute, func() bool { return time.Since(first.Until) > time.Second })
+		wait.Within(t, "the extension to begin", time.Minute, func() bool { return time.Since(first.Until) > time.Second })
 		s.awaitRunning(t, "db1", "sleep 7941")
 		s.pim(t, "dave", "revoke", first.ID, "--wait", "1m").Want(t, 0)
 		if len(s.running(t, "db1", "sleep 7941")) > 0 {

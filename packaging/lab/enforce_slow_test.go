@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestEnforceAndObserve runs both on a host that has just been enrolled.
@@ -75,9 +76,9 @@ func (s *hostLab) earlierUserManagers(t *testing.T, host string) {
 	manager := func() bool {
 		return s.root(t, host, "pgrep -u postgres -x systemd && pgrep -u deploy -x systemd").Code == 0
 	}
-	labtest.WaitFor(t, "user managers", timeout, manager)
+	wait.Within(t, "user managers", timeout, manager)
 	for _, account := range []string{"postgres", "deploy"} {
-		labtest.WaitFor(t, "it to start commands", timeout, func() bool {
+		wait.Within(t, "it to start commands", timeout, func() bool {
 			return s.root(t, host, `runuser -u `+account+` -- env XDG_RUNTIME_DIR="/run/user/$(id -u `+account+
 				`)" systemd-run --user sh -c 'trap "" TERM; sleep 7911; true'`).Code == 0
 		})
@@ -106,7 +107,7 @@ func (s *hostLab) earlierUserManagers(t *testing.T, host string) {
 	}
 	s.ExecAs(t, host, "alice", append(login, "true")...).Want(t, 0)
 	s.root(t, host, "pim-hostd observe").Want(t, 0)
-	labtest.WaitFor(t, "the user managers again", timeout, manager)
+	wait.Within(t, "the user managers again", timeout, manager)
 }
 
 // enforceFromShell has root log in and enforce: the shell goes on, its user manager does not. From inside that manager

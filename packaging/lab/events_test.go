@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // reportsOf are a host's reports of these kinds, in the order of the record.
@@ -42,7 +42,7 @@ func (s fullLab) awaitReport(t testing.TB, host, what string, within time.Durati
 	holds func(statement.Report) bool) statement.Report {
 	t.Helper()
 	var found statement.Report
-	labtest.WaitFor(t, host+" to report "+what, within, func() bool {
+	wait.Within(t, host+" to report "+what, within, func() bool {
 		for _, r := range s.reportsOf(t, host, kind) {
 			if holds(r) {
 				found = r
@@ -86,7 +86,7 @@ func (s fullLab) commandLines(t *testing.T, grant string) {
 	}
 	for _, want := range []string{"sudo ran: /usr/bin/id -un", "session opened\""} {
 		// each broker publishes its record by itself
-		labtest.WaitFor(t, "audit list to show "+want, time.Minute, func() bool {
+		wait.Within(t, "audit list to show "+want, time.Minute, func() bool {
 			return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out, want)
 		})
 	}
@@ -104,7 +104,7 @@ func (s fullLab) concurrentRuns(t *testing.T) {
 	s.ExecAs(t, "db1", "alice", "sh", "-c", loop("alice")).Want(t, 0)
 	other.Wait(t, time.Minute)
 	holder := map[string]map[string]bool{}
-	labtest.WaitFor(t, "ten command lines", time.Minute, func() bool {
+	wait.Within(t, "ten command lines", time.Minute, func() bool {
 		sessions := map[string]bool{}
 		holder = map[string]map[string]bool{"alice": {}, "erin": {}}
 		for _, r := range s.reportsOf(t, "db1", statement.CommandRan) {
@@ -137,7 +137,7 @@ func (s fullLab) refusedBySudo(t *testing.T) {
 func (s fullLab) runsWhileCutOff(t *testing.T) {
 	s.Cut(t, "db1")
 	s.ExecAs(t, "db1", "alice", "sh", "-c", "for i in 1 2 3; do sudo -n -u postgres echo cut-off-$i; done").Want(t, 0)
-	labtest.WaitFor(t, "the reports in the spool", time.Minute, func() bool {
+	wait.Within(t, "the reports in the spool", time.Minute, func() bool {
 		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/echo cut-off-3") &&
 			s.Exec(t, "db1", "ls", "/run/pim-ssh/sudo-taken.json").Code != 0
 	})
@@ -157,7 +157,7 @@ func (s fullLab) runsWhileCutOff(t *testing.T) {
 func (s fullLab) withheldReports(t *testing.T) {
 	s.Cut(t, "db1")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres echo withheld")
-	labtest.WaitFor(t, "its command line in the spool of reports", time.Minute, func() bool {
+	wait.Within(t, "its command line in the spool of reports", time.Minute, func() bool {
 		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/echo withheld") &&
 			s.Exec(t, "db1", "ls", "/run/pim-ssh/sudo-taken.json").Code != 0
 	})
@@ -172,10 +172,10 @@ func (s fullLab) withheldReports(t *testing.T) {
 			t.Errorf("it was reported all the same: %+v", r)
 		}
 	}
-	labtest.WaitFor(t, "audit list to tell of the gap", time.Minute, func() bool { // each broker publishes by itself
+	wait.Within(t, "audit list to tell of the gap", time.Minute, func() bool { // each broker publishes by itself
 		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out, " before this one never arrived")
 	})
-	labtest.WaitFor(t, "the broker to ring", time.Minute, func() bool {
+	wait.Within(t, "the broker to ring", time.Minute, func() bool {
 		journal := s.Journal(t, "b1", "pim-brokerd")
 		return strings.Contains(journal, "ALARM: host reports are missing") && strings.Contains(journal, "host=db1")
 	})

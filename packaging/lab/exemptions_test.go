@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // jobsOfToday gives a host a monitor with wildcards, a backup key of postgres, and a CA and a key command for all.
@@ -97,7 +98,7 @@ func TestPlatformExemptions(t *testing.T) {
 	root("cp /home/alice/other.pub /etc/ssh/pim-ssh-exempt/root")
 	await := func(what, line string) {
 		t.Helper()
-		labtest.WaitFor(t, what, timeout, func() bool { return s.root(t, "db1", line).Code == 0 })
+		wait.Within(t, what, timeout, func() bool { return s.root(t, "db1", line).Code == 0 })
 	}
 	await("the agent to remove a planted key", "test ! -e /etc/ssh/pim-ssh-exempt/root")
 	settings(", from: 192.0.2.1")

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // smallRun limits a machine's /run, so that a test can fill it.
@@ -68,7 +68,7 @@ func TestWindowEndsOnAnExhaustedMachine(t *testing.T) {
 
 			s.Repair(t, host)
 			var left string
-			if !labtest.Poll(timeout, func() bool {
+			if !wait.Poll(timeout, func() bool {
 				left = s.root(t, host, "systemctl list-units --all --no-legend --plain 'pim-g-*'; "+
 					"find /run/pim-ssh/sudoers.d /run/pim-ssh/members /run/userdb -mindepth 1").Out
 				return left == ""
@@ -108,7 +108,7 @@ func TestGrantOpensWithoutSpaceInRunOrDBus(t *testing.T) {
 	s.asAlice(t, host, "cat "+siteFile).Want(t, 0)
 	s.revoke(t, host, d)
 	s.awaitNoProcess(t, host, " sleep 7933$")
-	labtest.WaitFor(t, "the grant's units to be gone", timeout, func() bool {
+	wait.Within(t, "the grant's units to be gone", timeout, func() bool {
 		return s.root(t, host, "systemctl list-units --all --no-legend --plain '"+stem.Principal()+"*'").Out == ""
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // An ssh shell and a sudo run go on past the end of their grant when it was extended, and end with the extension: by
@@ -52,7 +52,7 @@ func (s *hostLab) startSessions(t *testing.T, host string, d broker.Dossier, key
 		` -tt 'exec bash -c "trap \"\" TERM HUP; sleep 7801; true"'`)
 	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sh", "-c",
 		"trap '' TERM HUP; sleep 7802; true")
-	labtest.WaitFor(t, "a shell and a sudo run on "+host, timeout, func() bool {
+	wait.Within(t, "a shell and a sudo run on "+host, timeout, func() bool {
 		return strings.Count(s.processesMatching(t, host, r.sleep), "\n") == 1
 	})
 	return r
@@ -117,7 +117,7 @@ func (s *hostLab) extensionRevoked(t *testing.T, host string) {
 	s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "tmux", "has-session", "-t", "restore").Want(t, 0)
 	s.revoke(t, host, d)
 	s.awaitNoProcess(t, host, r.sleep)
-	labtest.WaitFor(t, "nothing stands", timeout, func() bool {
+	wait.Within(t, "nothing stands", timeout, func() bool {
 		return strings.TrimSpace(s.root(t, host,
 			"systemctl list-units --all --no-legend --plain 'pim-g-*'; cd /run/pim-ssh; "+
 				"find open sudoers.d sockets -mindepth 1").Out) == ""

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // What the oldest and the newest system lack or spell otherwise. TestPlatforms tells the story on both.
@@ -155,11 +155,11 @@ func (s *hostLab) refusesGroupsAlone(t *testing.T, host string) {
 	wantFindingThatSays(t, s.findingsWithoutBrokers(t, host), "userdb_missing", "does not read /run/userdb")
 	d := s.deployment.Dossier("alice", "site", hostName(host), 600, newKey(t), "bob")
 	s.addDossier(t, host, d)
-	labtest.WaitFor(t, "the agent's refusal", timeout, func() bool {
+	wait.Within(t, "the agent's refusal", timeout, func() bool {
 		return strings.Contains(s.Journal(t, host, "pim-hostd"), "nss-systemd 249 or later")
 	})
 	s.revoke(t, host, d)
-	labtest.WaitFor(t, "no membership", timeout, func() bool {
+	wait.Within(t, "no membership", timeout, func() bool {
 		return s.root(t, host, "test ! -e /run/pim-ssh/members/alice -a ! -e "+recordOf).Code == 0
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // longestCommand is the most that anybody has to paste.
@@ -39,7 +40,7 @@ func TestFirstLoginTakesFiveCommandsAndASecondUserFourMore(t *testing.T) {
 		}
 	}
 	d.wantNoAccess(t, "mallory", "db1", "root")
-	labtest.WaitFor(t, "db1 to end the grant that nobody approved", time.Minute, func() bool {
+	wait.Within(t, "db1 to end the grant that nobody approved", time.Minute, func() bool {
 		return d.ssh(t, "dave", "root@db1", "true").Code == 255
 	})
 
@@ -168,7 +169,7 @@ func (c *typedCommand) answer(t *testing.T) {
 // answerUntil answers the command's questions until its output is complete or it ends.
 func (c *typedCommand) answerUntil(t *testing.T, isComplete func(output string) bool) bool {
 	t.Helper()
-	labtest.Poll(3*time.Minute, func() bool {
+	wait.Poll(3*time.Minute, func() bool {
 		c.answer(t)
 		return c.Ended() || isComplete(c.Output())
 	})

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // staleAfter is the grace of the role fresh.
@@ -43,7 +43,7 @@ func (g *attackedHost) ownedBrokerAttacks(t *testing.T) {
 }
 
 func (g *attackedHost) wantEnrolment(t *testing.T) {
-	labtest.WaitFor(t, "an enrolment", timeout, func() bool { return len(g.broker.Filed()) > 0 })
+	wait.Within(t, "an enrolment", timeout, func() bool { return len(g.broker.Filed()) > 0 })
 	opened, err := statement.Open(g.broker.Filed()[0])
 	if err != nil {
 		t.Fatal(err)
@@ -274,7 +274,7 @@ func (g *attackedHost) wrongAnswers(t *testing.T) {
 			since := g.journalEnd(t)
 			g.broker.Impersonate(key, n.instead)
 			if why, skipped := strings.CutPrefix(n.why, skippedFrame); skipped {
-				labtest.WaitFor(t, "doctor says "+why, timeout, func() bool {
+				wait.Within(t, "doctor says "+why, timeout, func() bool {
 					_, said, _ := strings.Cut(g.root(t, g.host, "pim-hostd doctor --rest").Out, skippedFrame)
 					return strings.Contains(said, why)
 				})
@@ -296,7 +296,7 @@ func (g *attackedHost) wrongAnswers(t *testing.T) {
 func (g *attackedHost) rightAnswers(t *testing.T) {
 	t.Helper()
 	g.broker.Impersonate(g.deployment.BrokerKey, nil)
-	labtest.WaitFor(t, "the host listens again", timeout, func() bool { return g.broker.Streams() > 0 })
+	wait.Within(t, "the host listens again", timeout, func() bool { return g.broker.Streams() > 0 })
 }
 
 // showPolicy gives a policy revision to the host.

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 type forgerSigner = ssh.Signer
@@ -49,7 +50,7 @@ func (g *attackedHost) run(t testing.TB, line string) string {
 	from := len(g.shell.Output())
 	end := fmt.Sprintf("<end of %d>", g.commands)
 	g.shell.Type(t, "{ "+line+"\n} </dev/null; echo '"+end+"'")
-	if !labtest.Poll(timeout, func() bool { return strings.Contains(g.shell.Output()[from:], end) }) {
+	if !wait.Poll(timeout, func() bool { return strings.Contains(g.shell.Output()[from:], end) }) {
 		t.Fatalf("%s: %s: does not end\n%s", g.host, line, g.shell.Output()[from:])
 	}
 	out, _, _ := strings.Cut(g.shell.Output()[from:], end)
@@ -73,7 +74,7 @@ func (g *attackedHost) journalEnd(t testing.TB) int { return len(g.read(t)) }
 func (g *attackedHost) wantJournal(t testing.TB, since int, why string) {
 	t.Helper()
 	if !strings.Contains(g.journal[since:], why) &&
-		!labtest.Poll(timeout, func() bool { return strings.Contains(g.read(t)[since:], why) }) {
+		!wait.Poll(timeout, func() bool { return strings.Contains(g.read(t)[since:], why) }) {
 		t.Fatalf("%s: the journal does not say %q, but:\n%s", g.host, why, g.journal[since:])
 	}
 }
@@ -89,7 +90,7 @@ func (g *attackedHost) wantJournalLine(t testing.TB, since int, words ...string)
 		}
 		return false
 	}
-	if !holds() && !labtest.Poll(timeout, func() bool { g.read(t); return holds() }) {
+	if !holds() && !wait.Poll(timeout, func() bool { g.read(t); return holds() }) {
 		t.Fatalf("%s: no line of the journal says %q:\n%s", g.host, words, g.journal[since:])
 	}
 }
@@ -124,7 +125,7 @@ func (g *attackedHost) login(t testing.TB, account string, offers ...ssh.Signer)
 	t.Helper()
 	var conn net.Conn
 	var err error
-	labtest.Poll(timeout, func() bool {
+	wait.Poll(timeout, func() bool {
 		conn, err = g.Dial(t.Context(), "tcp4", g.host+":22")
 		return !errors.Is(err, syscall.ECONNREFUSED)
 	})
@@ -140,7 +141,7 @@ func (g *attackedHost) wantLogin(t testing.TB, account string, offer ssh.Signer)
 	t.Helper()
 	var out string
 	var err error
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		out, err = g.login(t, account, offer)
 		return err == nil && strings.Contains(out, "("+account+")")
 	}) {
@@ -189,7 +190,7 @@ func (g *attackedHost) awaitNothingLeft(t testing.TB, dossiers ...broker.Dossier
 	for _, d := range dossiers {
 		stems = append(stems, d.Stem())
 	}
-	labtest.WaitFor(t, fmt.Sprintf("nothing stands for %q", stems), timeout, func() bool {
+	wait.Within(t, fmt.Sprintf("nothing stands for %q", stems), timeout, func() bool {
 		return g.leftovers(t, stems...) == ""
 	})
 }

@@ -60,7 +60,7 @@ func (g *attackedHost) adoptPolicy(t *testing.T, doc policy.Document, stewards .
 func (g *attackedHost) expires(t *testing.T, old endedGrant) {
 	ends := brokertest.Now().Add(g.windowLeft())
 	g.adoptPolicy(t, g.deployment.NextPolicy(func(doc *policy.Document) { doc.Expires = ends }), "dave", "frank")
-	<-time.After(time.Until(ends.Std()))
+	time.Sleep(time.Until(ends.Std()))
 	since := g.journalEnd(t)
 	g.wantNoLogin(t, "root", old.offer)
 	if out := g.sudo(t, "alice", "postgres", "root"); strings.Contains(out, "uid=") {

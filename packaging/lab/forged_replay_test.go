@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // endedGrant is a grant that is over, with the real certificate that its holder had.
@@ -81,7 +81,7 @@ func (s *attack) showAgain(t *testing.T, db1, h3 *attackedHost, fresh string) {
 	})
 	t.Run("lapsed, shown again on db1", func(t *testing.T) {
 		db1.awaitNothingLeft(t, lapsing.d)
-		<-time.After(time.Until(lapsing.until.Std()))
+		time.Sleep(time.Until(lapsing.until.Std()))
 		db1.wantStillEnded(t, lapsing, "has ended (lapse)")
 	})
 	t.Run("lapsed, shown with a new approval in place of the old on db1", func(t *testing.T) {
@@ -105,7 +105,7 @@ func (s *attack) showAgain(t *testing.T, db1, h3 *attackedHost, fresh string) {
 	})
 	t.Run("revoked, shown to h4, which enrolled since and learns of the end", func(t *testing.T) {
 		h4.show(t, returned.dossierEnded(broker.EndedByReturn))
-		labtest.WaitFor(t, "the end, noted before the dossier is shown without it", timeout, func() bool {
+		wait.Within(t, "the end, noted before the dossier is shown without it", timeout, func() bool {
 			return s.root(t, fresh,
 				"test -e /var/lib/pim-ssh/host/tombstones/"+returned.d.Request.Hash().String()+".json").Code == 0
 		})

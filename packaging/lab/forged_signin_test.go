@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -107,7 +108,7 @@ func (a signInAttack) honestSignIn(t *testing.T) {
 	a.show(t, d)
 	a.awaitGrant(t, d)
 	a.wantLogin(t, "postgres", forger.CertificateKey(t, a.certificateOf(d, key), key))
-	labtest.WaitFor(t, "zoe's sudo", timeout, func() bool { return strings.Contains(a.sudo(t, "zoe", "postgres"), "(postgres)") })
+	wait.Within(t, "zoe's sudo", timeout, func() bool { return strings.Contains(a.sudo(t, "zoe", "postgres"), "(postgres)") })
 	d.Ended = &broker.Ended{How: broker.EndedByReturn, At: brokertest.Now()}
 	a.show(t, d)
 	a.awaitNothingLeft(t, d)

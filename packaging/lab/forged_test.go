@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestForgedAccess has an attacker with the broker's identity key, its CA key and every statement ever made try to get
@@ -120,7 +121,7 @@ const (
 func (s *attack) connect(t *testing.T, host string) *attackedHost {
 	t.Helper()
 	s.root(t, host, "rm /etc/pim-ssh/host.yaml && systemctl restart pim-hostd").Want(t, 0)
-	labtest.WaitFor(t, "the host listens", timeout, func() bool { return s.broker.Streams() > 0 })
+	wait.Within(t, "the host listens", timeout, func() bool { return s.broker.Streams() > 0 })
 	g := s.open(t, host)
 	g.brokerLink = ownedBroker
 	return g

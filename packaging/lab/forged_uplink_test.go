@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/packaging/lab/forger"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/uplink/link"
 )
 
@@ -68,7 +68,7 @@ func startHostileUplink(t *testing.T, s *hostLab) *forger.Uplink {
 	uplink := forger.Attacker{Deployment: s.deployment}.ServeUplink(listener)
 	s.root(t, s.hosts[0], "systemctl stop pim-uplink.socket && systemctl mask -q --runtime pim-uplink.socket && "+
 		"ln -s /srv/uplink.sock /run/pim-ssh/uplink.sock && systemctl restart pim-hostd").Want(t, 0)
-	labtest.WaitFor(t, "the agent's stream", timeout, func() bool { return uplink.Streams() > 0 })
+	wait.Within(t, "the agent's stream", timeout, func() bool { return uplink.Streams() > 0 })
 	return uplink
 }
 
@@ -77,7 +77,7 @@ func (g hostileUplink) sendFrames(t *testing.T) {
 	t.Helper()
 	before := g.uplink.Watches()
 	g.uplink.WriteStreams(nil)
-	labtest.WaitFor(t, "a new stream", timeout, func() bool { return g.uplink.Watches() > before })
+	wait.Within(t, "a new stream", timeout, func() bool { return g.uplink.Watches() > before })
 }
 
 func (g hostileUplink) replay(t *testing.T) {

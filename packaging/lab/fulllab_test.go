@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // fullLab is a lab after `lab up`: brokers, a policy, people who have joined, and hosts that enforce. Tests use it as
@@ -71,7 +72,7 @@ func sshLine(destination, line string) []string {
 // after the broker did.
 func (s fullLab) awaitSuccess(t testing.TB, machine, person, line string) {
 	t.Helper()
-	labtest.WaitFor(t, person+" on "+machine+": "+line, time.Minute, func() bool {
+	wait.Within(t, person+" on "+machine+": "+line, time.Minute, func() bool {
 		return s.ExecAs(t, machine, person, "sh", "-c", line).Code == 0
 	})
 }
@@ -123,7 +124,7 @@ func (s fullLab) revise(t testing.TB, changes ...string) {
 	}
 	s.Put(t, "desk", "/home/dave/policy.yaml", 0o644, []byte(text))
 	var signed labtest.Result
-	labtest.Poll(time.Minute, func() bool { // a host that has just booted has not said yet which versions it reads
+	wait.Poll(time.Minute, func() bool { // a host that has just booted has not said yet which versions it reads
 		signed = s.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "-o", "next")
 		return signed.Code == 0 || !strings.Contains(signed.Err, "cannot tell whether")
 	})
@@ -242,7 +243,7 @@ func (s fullLab) running(t testing.TB, machine, words string) []int {
 // awaitRunning waits until such a process runs.
 func (s fullLab) awaitRunning(t testing.TB, machine, words string) {
 	t.Helper()
-	labtest.WaitFor(t, words+" on "+machine, time.Minute, func() bool { return len(s.running(t, machine, words)) > 0 })
+	wait.Within(t, words+" on "+machine, time.Minute, func() bool { return len(s.running(t, machine, words)) > 0 })
 }
 
 // thiefsSSH returns the shell line by which mallory logs in with the keys and the account that way names.
@@ -265,12 +266,12 @@ func (s fullLab) unixGroup(t *testing.T) {
 		t.Error("alice is in www-data without a grant")
 	}
 	grant := s.grant(t, "alice", "web-deploy@web1", "5m")
-	labtest.WaitFor(t, "alice in www-data", timeout, has)
+	wait.Within(t, "alice in www-data", timeout, has)
 	if got := s.ssh(t, "erin", "erin@web1", "id -Gn").Want(t, 0); strings.Contains(got.Out, "www-data") {
 		t.Errorf("erin has %s", got.Out)
 	}
 	s.pim(t, "alice", "return", grant).Want(t, 0)
-	labtest.WaitFor(t, "alice out of www-data", timeout, func() bool {
+	wait.Within(t, "alice out of www-data", timeout, func() bool {
 		return !has() && s.ssh(t, "alice", "alice@web1", "true").Code == 0
 	})
 }

@@ -18,6 +18,7 @@ import (
 
 	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const (
@@ -77,7 +78,7 @@ func startGlewlwyd(t *testing.T, l *labtest.Lab) (ca string) {
 	t.Cleanup(func() { server.Wait() })
 
 	admin := newGlewlwydBrowser(t, l, read("cert"))
-	labtest.WaitFor(t, "Glewlwyd to listen", timeout, func() bool {
+	wait.Within(t, "Glewlwyd to listen", timeout, func() bool {
 		answer, err := admin.client.Get(glewlwydURL + "/config")
 		return err == nil && answer.Body.Close() == nil
 	})
@@ -174,5 +175,5 @@ func (b *glewlwydBrowser) readPage() {
 		return at
 	}
 	opened := now()
-	labtest.WaitFor(b.t, "Glewlwyd's clock to advance", timeout, func() bool { return now().Sub(opened) >= 4*time.Second })
+	wait.Within(b.t, "Glewlwyd's clock to advance", timeout, func() bool { return now().Sub(opened) >= 4*time.Second })
 }

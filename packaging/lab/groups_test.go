@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // siteFile is readable by www-data only. aliceSSH logs alice in on the machine that she is on.
@@ -41,7 +42,7 @@ func (s *hostLab) grantGroup(t *testing.T, host string, role statement.RoleName)
 func (s *hostLab) awaitGroup(t *testing.T, host string, d broker.Dossier) {
 	t.Helper()
 	stem := s.addDossier(t, host, d)
-	labtest.WaitFor(t, "alice in the groups of "+string(stem), timeout, func() bool {
+	wait.Within(t, "alice in the groups of "+string(stem), timeout, func() bool {
 		return s.root(t, host, "test -e /run/pim-ssh/members/alice/www-data/"+string(stem)+" -a -e "+recordOf).Code == 0
 	})
 }
@@ -125,7 +126,7 @@ func TestUnixGroupEndsWithItsWindow(t *testing.T) {
 	s.openGroupEscapes(t, host, before)
 	s.root(t, host, "systemctl daemon-reload").Want(t, 0)
 	// cron runs jobs once a minute
-	<-time.After(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + 5*time.Second)))
+	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + 5*time.Second)))
 	running := s.processes(t, host)
 	for _, shape := range groupEscapes {
 		if alive := matching(running, shape.seen+"$"); (len(alive) > 0) == shape.refused && !shape.endedEarly {
@@ -226,7 +227,7 @@ func (s *hostLab) wantGroup(t *testing.T, host string, want bool) {
 	t.Helper()
 	var got labtest.Result
 	// an agent that has just started first checks what is open
-	labtest.WaitFor(t, "a new login on "+host, timeout, func() bool {
+	wait.Within(t, "a new login on "+host, timeout, func() bool {
 		got = s.asAlice(t, host, "id -Gn")
 		return got.Code == 0
 	})
@@ -248,7 +249,7 @@ func (s *hostLab) firstGroupRevoked(t *testing.T, host string) {
 	s.root(t, host, "su erin -c 'loginctl enable-linger alice'; pgrep -u alice -x systemd").Refused(t)
 	for _, want := range []string{"no such group on this host: nowhere; run groupadd",
 		"group heaven is equivalent to root on this host"} {
-		labtest.WaitFor(t, want+", once", timeout, func() bool {
+		wait.Within(t, want+", once", timeout, func() bool {
 			return strings.Count(s.Journal(t, host, "pim-hostd"), want) == 1
 		})
 	}
@@ -266,7 +267,7 @@ func (s *hostLab) firstGroupRevoked(t *testing.T, host string) {
 	}
 	s.KillMachine(t, host)
 	s.Start(t, host)
-	labtest.WaitFor(t, "the group again", timeout, func() bool {
+	wait.Within(t, "the group again", timeout, func() bool {
 		return s.root(t, host, "test -e /run/pim-ssh/members/alice/www-data/"+string(second.Stem())).Code == 0
 	})
 	s.wantGroup(t, host, true)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // growInTwelveCommands starts from the quickstart's deployment. It types only what pim-ssh doctor and the other commands
@@ -72,7 +72,7 @@ func (d *newDeployment) wantGrownDeploymentWorks(t *testing.T) {
 	for _, broker := range []string{"b1", "b2", "b3"} {
 		d.Exec(t, broker, "sh", "-c", "echo generic+http://127.0.0.1:8080/ | pim-brokerd add-notify chat -").Want(t, 0)
 	}
-	labtest.WaitFor(t, "the leader to use the destination's credential", 2*time.Minute, func() bool {
+	wait.Within(t, "the leader to use the destination's credential", 2*time.Minute, func() bool {
 		return strings.Contains(d.pim(t, "dave", "alerts", "notify", "test").Out, "connection refused")
 	})
 	if said := d.pim(t, "dave", "doctor").Want(t, 0).Out; !strings.Contains(said, "Notifications: sending to chat fails") {
@@ -80,7 +80,7 @@ func (d *newDeployment) wantGrownDeploymentWorks(t *testing.T) {
 	}
 
 	d.Kill(t, "b1")
-	labtest.WaitFor(t, "b2 and b3 to answer", time.Minute, func() bool {
+	wait.Within(t, "b2 and b3 to answer", time.Minute, func() bool {
 		return strings.Contains(d.pim(t, "dave", "doctor").Out, "Brokers: 2 brokers of 3")
 	})
 	d.As(t, "bob", "sh", "-c", "pim-ssh policy renew --yes --key ~/.ssh/id_ed25519").Refused(t)

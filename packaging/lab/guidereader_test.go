@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // guideReader does on a lab what a reader of the guides does: types the commands, answers their questions, compares
@@ -134,7 +135,7 @@ func (r *guideReader) typeInShell(t *testing.T, c guideCommand) labtest.Result {
 	}
 	before := len(r.shell.Output())
 	r.shell.Type(t, c.line)
-	labtest.Poll(time.Minute, func() bool { return len(r.compare(c.shows, r.shell.Output()[before:])) == 0 })
+	wait.Poll(time.Minute, func() bool { return len(r.compare(c.shows, r.shell.Output()[before:])) == 0 })
 	return labtest.Result{Out: r.shell.Output()[before:]}
 }
 
@@ -142,7 +143,7 @@ func (r *guideReader) typeInShell(t *testing.T, c guideCommand) labtest.Result {
 func (r *guideReader) finish(t *testing.T, prompt string) {
 	t.Helper()
 	if s := r.waiting[prompt]; s != nil {
-		labtest.Poll(2*time.Minute, func() bool {
+		wait.Poll(2*time.Minute, func() bool {
 			for _, other := range r.waiting {
 				other.answer(t)
 			}
@@ -175,7 +176,7 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 	}
 	var got labtest.Result
 	var missing []string
-	labtest.Poll(2*time.Minute, func() bool {
+	wait.Poll(2*time.Minute, func() bool {
 		got = r.run(t, c)
 		missing = r.compare(c.shows, got.Out)
 		if c.refused {

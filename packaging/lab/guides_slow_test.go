@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const production = "deploy/production.md"
@@ -140,7 +141,7 @@ func (r *guideReader) onBrokers(t *testing.T, verb string, brokers ...string) {
 
 func (r *guideReader) awaitBrokers(t *testing.T) {
 	t.Helper()
-	labtest.WaitFor(t, "all brokers to answer", time.Minute, func() bool {
+	wait.Within(t, "all brokers to answer", time.Minute, func() bool {
 		return strings.Count(r.pim(t, "dave", "cluster", "status").Out, " yes ") == 3
 	})
 }
@@ -164,7 +165,7 @@ func (r *guideReader) followBreakGlass(t *testing.T) {
 			r.Kill(t, "db1")
 			follow()
 			r.Start(t, "db1")
-			labtest.WaitFor(t, "db1 to report the session and its end", time.Minute, func() bool {
+			wait.Within(t, "db1 to report the session and its end", time.Minute, func() bool {
 				sessions := r.pim(t, "frank", "audit", "grants", "--since", "1h").Out
 				return strings.Contains(sessions, "(break-glass)") && !strings.Contains(sessions, "no end reported")
 			})
@@ -204,7 +205,7 @@ func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
 				{prompt: "bob$", line: "pim-ssh approve r-7k2mq"},
 				{prompt: "carol$", line: "pim-ssh approve r-7k2mq"},
 			}})
-			labtest.WaitFor(t, "the bastion to refuse a jump under a role without permit", time.Minute, func() bool {
+			wait.Within(t, "the bastion to refuse a jump under a role without permit", time.Minute, func() bool {
 				got := r.As(t, "alice", "ssh", "-J", "root@bastion", "postgres@db1", "true")
 				return got.Code == 255 && strings.Contains(got.Err, "administratively prohibited")
 			})
@@ -269,7 +270,7 @@ func (r *guideReader) wantEnforcing(t *testing.T, follow func()) {
 // awaitLogin waits until a person's grant opens postgres on db1.
 func (r *guideReader) awaitLogin(t *testing.T, person string) {
 	t.Helper()
-	labtest.WaitFor(t, person+"'s login as postgres", time.Minute, func() bool {
+	wait.Within(t, person+"'s login as postgres", time.Minute, func() bool {
 		return r.ssh(t, person, "postgres@db1", "whoami").Out == "postgres\n"
 	})
 }
@@ -277,7 +278,7 @@ func (r *guideReader) awaitLogin(t *testing.T, person string) {
 // awaitRefusal waits until db1 refuses that login.
 func (r *guideReader) awaitRefusal(t *testing.T, person string) {
 	t.Helper()
-	labtest.WaitFor(t, "db1 to refuse "+person+" as postgres", time.Minute, func() bool {
+	wait.Within(t, "db1 to refuse "+person+" as postgres", time.Minute, func() bool {
 		return r.ssh(t, person, "postgres@db1", "true").Code == 255
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 func readHoles(t testing.TB) map[string]hole {
@@ -43,7 +44,7 @@ func readHoles(t testing.TB) map[string]hole {
 func (s *hostLab) awaitNoFindings(t testing.TB, host string) {
 	t.Helper()
 	var last doctorResult
-	ok := labtest.Poll(timeout, func() bool {
+	ok := wait.Poll(timeout, func() bool {
 		last = parseDoctor(t, s.root(t, host, "pim-hostd doctor -o json"))
 		return len(last.Findings) == 0
 	})
@@ -78,7 +79,7 @@ func TestThreatDoctorFindsEveryHole(t *testing.T) {
 	s := &hostLab{Lab: labtest.Up(t, "--hosts", "1")}
 	// The lookup of groups is checked only where a role gives one.
 	fullLab{s.Lab}.revise(t, "    accounts: [postgres]\n", "    accounts: [postgres]\n    groups: [www-data]\n")
-	labtest.WaitFor(t, "the revision", timeout, func() bool { return strings.Contains(s.root(t, host, "pim-hostd doctor").Out, "policy revision 2") })
+	wait.Within(t, "the revision", timeout, func() bool { return strings.Contains(s.root(t, host, "pim-hostd doctor").Out, "policy revision 2") })
 	s.awaitNoFindings(t, host)
 	holes := readHoles(t)
 	for name, h := range holes {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
@@ -158,15 +158,15 @@ func BenchmarkAgent(b *testing.B) {
 	looks := func() float64 {
 		return number("journalctl -q -o cat _PID=1 | grep -c 'Starting pim-hostd-holes.service' || true")
 	}
-	labtest.WaitFor(b, "the looks at what changed over", 5*timeout, func() bool {
+	wait.Within(b, "the looks at what changed over", 5*timeout, func() bool {
 		before := looks()
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		return looks() == before
 	})
 	var used float64
 	for b.Loop() {
 		before := number("systemctl show -P CPUUsageNSec pim-hostd pim-uplink" + sum)
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		used = (number("systemctl show -P CPUUsageNSec pim-hostd pim-uplink"+sum) - before) / 1e6
 	}
 	b.ReportMetric(idle, "idle-MB")

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // The next agent sets a removed timer again. A unit whose first timer is gone, and whose agent is dead, still ends by
@@ -23,7 +23,7 @@ func TestRemovedTimerIsReplaced(t *testing.T) {
 	s.startSleep(t, host, "7903")
 	timer := stem.Principal() + "-end.timer"
 	s.root(t, host, "systemctl stop "+timer+"; systemctl restart pim-hostd").Want(t, 0)
-	labtest.WaitFor(t, "the timer set again", timeout, func() bool {
+	wait.Within(t, "the timer set again", timeout, func() bool {
 		return s.root(t, host, "systemctl is-active -q "+timer).Code == 0
 	})
 	s.awaitSleep(t, host, "7903")

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // startSleep starts a long sudo run of alice's under her grant, and waits until it runs.
@@ -62,7 +62,7 @@ func TestUnitAndTimers(t *testing.T) {
 		s.agentRuns(t, host)
 		s.wantUnit(t, host, grant, c.when)
 	}
-	labtest.WaitFor(t, "sudo by the agent that came after the killed one", timeout, func() bool {
+	wait.Within(t, "sudo by the agent that came after the killed one", timeout, func() bool {
 		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Code == 0
 	})
 	if last := armed(); last != first {
@@ -72,7 +72,7 @@ func TestUnitAndTimers(t *testing.T) {
 	s.Put(t, host, "/etc/systemd/system/service.d/weak.conf", 0o644, []byte("[Service]\nKillMode=process\n"))
 	s.KillMachine(t, host)
 	s.Start(t, host)
-	labtest.WaitFor(t, "the reason in the journal", timeout, func() bool {
+	wait.Within(t, "the reason in the journal", timeout, func() bool {
 		return strings.Contains(s.Journal(t, host, "pim-hostd"), "check for a drop-in")
 	})
 	s.root(t, host, "test -e /run/pim-ssh/sudoers.d/"+grant.Stem.SudoersFile()).Refused(t)
@@ -105,7 +105,7 @@ func (s *hostLab) wantUnit(t *testing.T, host string, grant broker.Grant, when s
 			[]string{"kill --signal=SIGKILL " + grant.Stem.Unit(), "stop " + grant.Stem.Unit(),
 				"/run/pim-ssh/sudoers.d/" + grant.Stem.SudoersFile()}},
 	} {
-		labtest.WaitFor(t, fmt.Sprintf("%s: %s with %q", when, unit, c.want), timeout, func() bool {
+		wait.Within(t, fmt.Sprintf("%s: %s with %q", when, unit, c.want), timeout, func() bool {
 			output := s.show(t, host, unit, c.properties...)
 			return !slices.ContainsFunc(c.want, func(want string) bool { return !strings.Contains(output, want) })
 		})

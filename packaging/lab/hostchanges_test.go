@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // Root changes systemd and sshd without telling the agent. The steps share one host of the pool.
@@ -63,7 +64,7 @@ func (g rootGrant) startJob(t *testing.T, command, marker string) {
 
 func (g rootGrant) await(t *testing.T, line string) {
 	t.Helper()
-	labtest.WaitFor(t, line, timeout, func() bool { return g.root(t, g.host, line).Code == 0 })
+	wait.Within(t, line, timeout, func() bool { return g.root(t, g.host, line).Code == 0 })
 }
 
 // jobInScope asks systemd for a scope, as snap does. The job then forks, so the agent cannot have seen it in the unit.

@@ -25,6 +25,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // sampleRows returns all rows of a table in `make soak`, and otherwise one row of each kind, which LAB_SEED picks. A
@@ -197,7 +198,7 @@ func (s *hostLab) bootEnforcing(t testing.TB, host string) {
 		s.bootTime = time.Since(begun)
 		s.enrol(t, host, map[string]string{"tier": "db"})
 		s.root(t, host, "pim-hostd enforce").Want(t, 0)
-		labtest.WaitFor(t, "the host in step with policy", timeout, func() bool {
+		wait.Within(t, "the host in step with policy", timeout, func() bool {
 			return s.root(t, host, "test -e /var/lib/pim-ssh/host/in-step").Code == 0
 		})
 		s.Keep(t, host)
@@ -222,7 +223,7 @@ while [ "$(systemctl show -P MainPID pim-hostd)" = "$was" ]; do sleep 0.1; done`
 
 func (s *hostLab) agentRuns(t testing.TB, host string) {
 	t.Helper()
-	labtest.WaitFor(t, "the agent of "+host, timeout, func() bool {
+	wait.Within(t, "the agent of "+host, timeout, func() bool {
 		return s.root(t, host, "systemctl is-active -q pim-hostd").Code == 0
 	})
 }
@@ -277,7 +278,7 @@ func (s *hostLab) putInAgentDir(t testing.TB, machine string, content []byte, na
 // awaitGrant waits until a grant's unit runs and its sudo rules are there.
 func (s *hostLab) awaitGrant(t testing.TB, machine string, stem broker.Stem) {
 	t.Helper()
-	labtest.WaitFor(t, "unit of "+string(stem)+" on "+machine, timeout, func() bool {
+	wait.Within(t, "unit of "+string(stem)+" on "+machine, timeout, func() bool {
 		return s.root(t, machine, "test -e /run/pim-ssh/sudoers.d/"+stem.SudoersFile()+" && systemctl is-active -q "+
 			stem.Unit()).Code == 0
 	})
@@ -337,7 +338,7 @@ func (s *hostLab) processesMatching(t testing.TB, machine, pattern string) strin
 // awaitProcess waits until there is such a process.
 func (s *hostLab) awaitProcess(t testing.TB, machine, pattern string) {
 	t.Helper()
-	labtest.WaitFor(t, pattern+" on "+machine, timeout, func() bool {
+	wait.Within(t, pattern+" on "+machine, timeout, func() bool {
 		return s.processesMatching(t, machine, pattern) != ""
 	})
 }
@@ -345,7 +346,7 @@ func (s *hostLab) awaitProcess(t testing.TB, machine, pattern string) {
 // awaitNoProcess waits until there is none.
 func (s *hostLab) awaitNoProcess(t testing.TB, machine, pattern string) {
 	t.Helper()
-	labtest.WaitFor(t, pattern+" gone from "+machine, timeout, func() bool {
+	wait.Within(t, pattern+" gone from "+machine, timeout, func() bool {
 		return s.processesMatching(t, machine, pattern) == ""
 	})
 }
@@ -354,7 +355,7 @@ func (s *hostLab) awaitNoProcess(t testing.TB, machine, pattern string) {
 func (s *hostLab) awaitProcesses(t testing.TB, host string, patterns map[string]string) {
 	t.Helper()
 	var missing []string
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		missing = nil
 		ps := s.processes(t, host)
 		for name, pattern := range patterns {
@@ -371,7 +372,7 @@ func (s *hostLab) awaitProcesses(t testing.TB, host string, patterns map[string]
 // awaitSudo waits until alice's sudo works.
 func (s *hostLab) awaitSudo(t testing.TB, host string) {
 	t.Helper()
-	labtest.WaitFor(t, "the grant to work", timeout, func() bool {
+	wait.Within(t, "the grant to work", timeout, func() bool {
 		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "true").Code == 0
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // listedHost is the output of `pim-ssh host show -o json`.
@@ -37,7 +37,7 @@ func (l fullLab) hostStatus(t *testing.T) {
 	s := &hostLab{Lab: l.Lab}
 	is := func(what string, holds func(listedHost) bool) {
 		t.Helper()
-		labtest.WaitFor(t, what, timeout, func() bool { return holds(s.shown(t, "dave", "db1")) })
+		wait.Within(t, what, timeout, func() bool { return holds(s.shown(t, "dave", "db1")) })
 	}
 	is("ready and enforcing", func(h listedHost) bool {
 		return h.Fresh && h.Mode == "enforcing" && h.Version != "" && h.Ready != nil && *h.Ready

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // backstopEndsBy is how long after a window's end the unit's main process kills it at the latest.
@@ -38,11 +38,11 @@ func (s *hostLab) endWithoutSystemd(t *testing.T, host string) {
 		t.Errorf("%d of 2 sessions are alive inside the extension", n)
 	}
 	until(extension.Until, 0)
-	labtest.WaitFor(t, "the sessions to end", timeout, func() bool { return alive() == 0 })
+	wait.Within(t, "the sessions to end", timeout, func() bool { return alive() == 0 })
 	t.Logf("the sessions ended %v after the extension", time.Since(extension.Until.Std()).Round(time.Second/10))
 
 	s.Repair(t, host)
-	labtest.WaitFor(t, "the units and the sudo rules to be gone", timeout, func() bool {
+	wait.Within(t, "the units and the sudo rules to be gone", timeout, func() bool {
 		return s.root(t, host, "systemctl list-units --all --no-legend --plain 'pim-g-*'; ls /run/pim-ssh/sudoers.d").Out == ""
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/health"
 )
 
@@ -31,9 +32,9 @@ func BenchmarkIdleHost(b *testing.B) {
 		return n
 	}
 	const checks = "journalctl -q -o cat _PID=1 | grep -cE 'Starting pim-hostd-(holes|doctor|surface|enforce)' || true"
-	labtest.WaitFor(b, "the end of the checks after the setup", 5*timeout, func() bool {
+	wait.Within(b, "the end of the checks after the setup", 5*timeout, func() bool {
 		before := number(checks)
-		<-time.After(35 * time.Second) // a check may follow a change after 30 s
+		time.Sleep(35 * time.Second) // a check may follow a change after 30 s
 		return number(checks) == before
 	})
 	fiveMinutes := func() (mean, median float64) {
@@ -41,7 +42,7 @@ func BenchmarkIdleHost(b *testing.B) {
 		first := number(ourUsage)
 		last := first
 		for i := range minutes {
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			now := number(ourUsage)
 			minutes[i] = (now - last) / 1000
 			last = now

@@ -112,7 +112,7 @@ func (s twins) work(t *testing.T, role string) {
 	s.wantNoAccess(t, "alice", "db1", "root")
 
 	// Nothing shows that an address will not be lost, except that it is still there after its lease.
-	<-time.After(time.Until(ended.Add(2 * dhcpLease)))
+	time.Sleep(time.Until(ended.Add(2 * dhcpLease)))
 	wantWords(t, s.sh(t, "db1", "ip -4 address show host0"), "dynamic")
 	s.compare(t, jobs...)
 	s.awaitSuccess(t, "db1", "root", "test -e /tmp/cron-of-postgres -a -s /tmp/cron-of-borg")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // sh runs a script on a machine as root. It must succeed.
@@ -78,7 +79,7 @@ func (s fullLab) fullRootRunsAsAnyone(t *testing.T) {
 	s.awaitRunning(t, "db1", "sleep 7901")
 	s.end(t, short)
 	shell.Wait(t, timeout)
-	labtest.WaitFor(t, "the recording under the short grant", timeout, func() bool {
+	wait.Within(t, "the recording under the short grant", timeout, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "play", short, "--identity", "recordings.key", "--text").Out, "7031")
 	})
 
@@ -149,7 +150,7 @@ func (s fullLab) missingAccountIsNamed(t *testing.T) {
 	s.sh(t, "db1", "userdel -f erin")
 	wantWords(t, s.pim(t, "erin", "request", "one-command@db1", "--why", t.Name()).Want(t, 0).Err, "own_account: create or sudo_from")
 	var said labtest.Result
-	labtest.Poll(timeout, func() bool {
+	wait.Poll(timeout, func() bool {
 		said = s.pim(t, "erin", "explain", "one-command@db1")
 		return strings.Contains(said.Out, "db1 reports")
 	})
@@ -207,7 +208,7 @@ func (s fullLab) servicesKeepWhatTheyHave(t *testing.T) {
 	wantWords(t, s.ssh(t, "alice", "deploy@web1", "sudo -n grep root /etc/shadow").Refused(t).Err, "do not apply under a grant")
 	s.ssh(t, "alice", "deploy@web1", "systemctl --user is-active app").Want(t, 0)
 	var listed string
-	labtest.Poll(2*timeout, func() bool {
+	wait.Poll(2*timeout, func() bool {
 		listed = s.pim(t, "frank", "audit", "standing", "--json").Out
 		return strings.Contains(listed, "exemption_reachable")
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const joinPolicy = `stewards: {threshold: 1, people: [dave]}
@@ -64,7 +65,7 @@ func TestHostsJoinWithLines(t *testing.T) {
 	dave(`for c in c1 c2; do ssh-keygen -q -t ed25519 -N '' -f $c; done
 		echo "breakglass: {needed: 2, custodians: {c1: '$(cat c1.pub)', c2: '$(cat c2.pub)'}}" >>policy.yaml
 		pim-ssh policy propose policy.yaml --yes --allow-unreadable`)
-	labtest.WaitFor(t, "db1 to enforce", time.Minute, func() bool { return s.Exec(t, "db1", "sh", "-c", join+" --enforce").Code == 0 })
+	wait.Within(t, "db1 to enforce", time.Minute, func() bool { return s.Exec(t, "db1", "sh", "-c", join+" --enforce").Code == 0 })
 	root("db1", join+" --json", 0, `"mode":"enforcing"`)
 	wantRoot("db1")
 

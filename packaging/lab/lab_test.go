@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 func TestLabVerbs(t *testing.T) {
@@ -113,7 +114,7 @@ func TestLabVerbs(t *testing.T) {
 		l.Exec(t, "db1", "true").Want(t, 0)
 		l.As(t, "alice", "ssh", "alice@web1", "true").Want(t, 0)
 		l.Heal(t, "db1")
-		labtest.WaitFor(t, "a login", timeout, func() bool {
+		wait.Within(t, "a login", timeout, func() bool {
 			return l.As(t, "alice", "ssh", "alice@db1", "true").Code == 0
 		})
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // A change of labels ends only the sessions that the new labels do not allow, and the host stays enrolled and enforcing.
@@ -26,14 +27,14 @@ func TestHostLabel(t *testing.T) {
 	if !strings.Contains(shown, "(erin, db-admin) ends on db1") || strings.Contains(shown, "(alice, root)") {
 		t.Errorf("host label printed\n%s", shown)
 	}
-	labtest.WaitFor(t, "erin's session to end", time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7931")) == 0 })
+	wait.Within(t, "erin's session to end", time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7931")) == 0 })
 	s.wantNoAccess(t, "erin", "db1", "postgres")
 	prints(t, kept, "kept")
 
 	t.Run("the grant-only accounts follow", func(t *testing.T) {
 		s.awaitSuccess(t, "db1", "root", "cd /var/lib/pim-ssh/enforcing && test -e deploy && test ! -e postgres")
 		s.grant(t, "erin", "web-deploy@db1", "10m")
-		labtest.WaitFor(t, "a login under the new role", time.Minute, func() bool { return s.ssh(t, "erin", "deploy@db1", "true").Code == 0 })
+		wait.Within(t, "a login under the new role", time.Minute, func() bool { return s.ssh(t, "erin", "deploy@db1", "true").Code == 0 })
 		prints(t, kept, "still")
 	})
 
@@ -43,7 +44,7 @@ func TestHostLabel(t *testing.T) {
 		s.Cut(t, "db1")
 		s.relabel(t, "db1", "--remove", "tier")
 		s.Heal(t, "db1")
-		labtest.WaitFor(t, "erin's session to end", 2*time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7932")) == 0 })
+		wait.Within(t, "erin's session to end", 2*time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7932")) == 0 })
 		prints(t, kept, "again")
 	})
 
@@ -54,7 +55,7 @@ func TestHostLabel(t *testing.T) {
 func (s fullLab) relabel(t testing.TB, args ...string) string {
 	t.Helper()
 	var got labtest.Result
-	labtest.Poll(time.Minute, func() bool { // a host that has just booted has not said yet which versions it reads
+	wait.Poll(time.Minute, func() bool { // a host that has just booted has not said yet which versions it reads
 		got = s.pim(t, "dave", append([]string{"host", "label", "--yes"}, args...)...)
 		return got.Code == 0 || !strings.Contains(got.Err, "cannot tell whether")
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestHostLifecycle, after its enrolment: it tells how it is. Root changes its ssh host key as everywhere, and plain
@@ -61,7 +62,7 @@ func (s fullLab) wantNoPrompt(t *testing.T, when string) string {
 // awaitKnownKeys waits until alice's pim-ssh has this many keys of db1 from a broker.
 func (s fullLab) awaitKnownKeys(t *testing.T, keys int) {
 	t.Helper()
-	labtest.WaitFor(t, "alice to hear of the host's keys", time.Minute, func() bool {
+	wait.Within(t, "alice to hear of the host's keys", time.Minute, func() bool {
 		s.pim(t, "alice", "roles").Want(t, 0)
 		return strings.Count(s.pim(t, "alice", "known-hosts", "db1").Out, "\n") == keys
 	})
@@ -100,7 +101,7 @@ func (s fullLab) removeHost(t *testing.T) {
 	s.awaitRunning(t, "db1", "sleep 7922")
 	s.pim(t, "alice", "host", "remove", "db1", "--why", "mine", "--yes").Want(t, 3)
 	s.pim(t, "dave", "host", "remove", "db1", "--why", "INC-50 its disk was stolen", "--yes").Want(t, 0)
-	labtest.WaitFor(t, "the root sessions to end", time.Minute, func() bool {
+	wait.Within(t, "the root sessions to end", time.Minute, func() bool {
 		return len(s.running(t, "db1", "sleep 7921"))+len(s.running(t, "db1", "sleep 7922")) == 0
 	})
 	for _, when := range []string{"at once", "after a restart of the agent"} {
@@ -131,7 +132,7 @@ func (s fullLab) enrolAgain(t *testing.T) {
 		t.Fatalf("its doctor says\n%s", doctor)
 	}
 	s.Exec(t, "db1", "sh", "-ec", strings.ReplaceAll(lines, "CODE", code)).Want(t, 0)
-	labtest.WaitFor(t, "the host to be one again", time.Minute, func() bool {
+	wait.Within(t, "the host to be one again", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "dave", "host", "list").Out, "db1")
 	})
 	s.wantNoAccess(t, "alice", "db1", "root") // her grant was for the removed machine

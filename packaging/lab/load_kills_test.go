@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestBrokersUnderLoad kills brokers, freezes them and cuts their network in every way while people file statements. No
@@ -59,7 +60,7 @@ func (c *load) killBrokers(t *testing.T, draw *mathrand.Rand) {
 		}
 		killed, underWay := c.killAtStep(t, draw, pids)
 		hit += underWay
-		labtest.WaitFor(t, "an answer", time.Minute, func() bool { return c.nextAnswerAfter(killed) != 0 })
+		wait.Within(t, "an answer", time.Minute, func() bool { return c.nextAnswerAfter(killed) != 0 })
 		took = append(took, c.nextAnswerAfter(killed))
 		c.awaitBrokers(t)
 		c.busy.Lock()
@@ -80,7 +81,7 @@ func (c *load) killLeaders(t testing.TB, draw *mathrand.Rand, times int) (took [
 	for range times {
 		killed, underWay := c.killAtStep(t, draw, c.running(t, leader, "/usr/sbin/pim-brokerd run"))
 		hit += underWay
-		labtest.WaitFor(t, "an answer", time.Minute, func() bool { return c.nextAnswerAfter(killed) != 0 })
+		wait.Within(t, "an answer", time.Minute, func() bool { return c.nextAnswerAfter(killed) != 0 })
 		took = append(took, c.nextAnswerAfter(killed).Round(time.Millisecond))
 		leader = c.awaitBrokers(t, leader)
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // partitions freezes brokers and cuts their network in every way. There must be few elections.
@@ -101,7 +101,7 @@ func (c *load) freezeLeader(t *testing.T, length time.Duration) {
 		c.mustAcceptAt(t, theOthers(leader))
 	}
 	var asking sync.WaitGroup
-	<-time.After(time.Until(froze.Add(length - 100*time.Millisecond)))
+	time.Sleep(time.Until(froze.Add(length - 100*time.Millisecond)))
 	for range 8 { // these wait in its sockets when it continues
 		asking.Go(func() { c.readAt(leader) })
 	}
@@ -110,7 +110,7 @@ func (c *load) freezeLeader(t *testing.T, length time.Duration) {
 	thawed := time.Now()
 	asking.Wait()
 	if length > 3*time.Second {
-		labtest.WaitFor(t, leader+" to step down", time.Minute, func() bool {
+		wait.Within(t, leader+" to step down", time.Minute, func() bool {
 			return !c.leads(t, leader)
 		})
 	}
@@ -121,7 +121,7 @@ func (c *load) freezeLeader(t *testing.T, length time.Duration) {
 // awaitNewLeader waits until another broker leads.
 func (c *load) awaitNewLeader(t *testing.T, leader string) {
 	t.Helper()
-	labtest.WaitFor(t, "somebody else to lead", time.Minute, func() bool {
+	wait.Within(t, "somebody else to lead", time.Minute, func() bool {
 		return slices.ContainsFunc(theOthers(leader), func(b string) bool { return c.leads(t, b) })
 	})
 }
@@ -204,7 +204,7 @@ func (c *load) cutNetwork(t *testing.T, r partition) {
 	}
 	c.mustAcceptAt(t, theOthers(silenced))
 	t.Logf("the others took statements %v after the cut", time.Since(cut).Round(time.Millisecond))
-	<-time.After(time.Until(cut.Add(4 * time.Second)))
+	time.Sleep(time.Until(cut.Add(4 * time.Second)))
 	c.mustAcceptAt(t, theOthers(silenced))
 	if silenced != "" && c.readsAnsweredAfter(silenced, cut) > 0 {
 		t.Errorf("%s has no majority, or no leader, within reach and answered reads", silenced)
@@ -221,9 +221,9 @@ func (c *load) cutNetwork(t *testing.T, r partition) {
 func (c *load) awaitAllBrokers(t *testing.T, since time.Time) {
 	t.Helper()
 	for _, b := range brokers {
-		labtest.WaitFor(t, "an answer from "+b, time.Minute, func() bool { return c.readsAnsweredAfter(b, since) > 0 })
+		wait.Within(t, "an answer from "+b, time.Minute, func() bool { return c.readsAnsweredAfter(b, since) > 0 })
 	}
-	labtest.WaitFor(t, "an answer to a statement", time.Minute, func() bool { return c.nextAnswerAfter(since) != 0 })
+	wait.Within(t, "an answer to a statement", time.Minute, func() bool { return c.nextAnswerAfter(since) != 0 })
 	t.Logf("all answer again after %v", time.Since(since).Round(time.Millisecond))
 }
 
@@ -239,9 +239,9 @@ func (c *load) flapNetwork(t *testing.T, draw *mathrand.Rand, b string, each int
 	flaps := 0
 	for end := time.Now().Add(length); time.Now().Before(end); flaps++ {
 		c.Cut(t, b)
-		<-time.After(time.Duration(100+draw.IntN(900)) * time.Millisecond)
+		time.Sleep(time.Duration(100+draw.IntN(900)) * time.Millisecond)
 		c.Heal(t, b)
-		<-time.After(time.Duration(100+draw.IntN(900)) * time.Millisecond)
+		time.Sleep(time.Duration(100+draw.IntN(900)) * time.Millisecond)
 	}
 	t.Logf("%d times", flaps)
 	c.awaitAllBrokers(t, time.Now())

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // newestCheckpoint is the newest checkpoint on a broker's disk.
@@ -44,7 +44,7 @@ func (c *load) wantSameRecord(t testing.TB) audit.Signed {
 	}
 	c.mu.Unlock()
 	all := make([]audit.Signed, len(brokers))
-	labtest.WaitFor(t, "checkpoints of one size", time.Minute, func() bool {
+	wait.Within(t, "checkpoints of one size", time.Minute, func() bool {
 		for i, b := range brokers {
 			_, all[i] = c.newestCheckpoint(t, b)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // A host with a full disk reports every login. What it really loses is a gap, and a break-glass session reaches an alert
@@ -31,7 +32,7 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 		t.Helper()
 		entries.awaitEntry(t, id, func(e shownEntry) bool { return e.How == "break-glass" && e.Over != "" })
 		session, _, _ := strings.Cut(id, "@")
-		labtest.WaitFor(t, "an alert about "+id, time.Minute, func() bool { return strings.Contains(alerts(), session) })
+		wait.Within(t, "an alert about "+id, time.Minute, func() bool { return strings.Contains(alerts(), session) })
 		s.pim(t, "frank", "review", id, "--why", "expected").Want(t, 0)
 	}
 
@@ -61,17 +62,17 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 	root(stop + "rm -r /run/pim-ssh/reports-* /mnt/filler\n" + start) // as a reboot does, which would also lose this disk
 	s.Heal(t, host)
 	s.ssh(t, "alice", "root@"+host, "true").Want(t, 0)
-	labtest.WaitFor(t, "the gap", time.Minute, func() bool { return strings.Contains(alerts(), "reports_missing") })
+	wait.Within(t, "the gap", time.Minute, func() bool { return strings.Contains(alerts(), "reports_missing") })
 
 	// The acknowledgement of e-1 was lost too, so the host repeats that session.
 	const reported = 2
-	labtest.WaitFor(t, "the first session to be settled", time.Minute, func() bool {
+	wait.Within(t, "the first session to be settled", time.Minute, func() bool {
 		return len(s.reportsOf(t, host, statement.HostLeft)) == reported &&
 			strings.Contains(string(s.Get(t, host, "/var/lib/pim-ssh/host/entries.json")), `"last":1,"open":[]`)
 	})
 
 	s.pim(t, "dave", "host", "remove", host, "--why", "it moves", "--yes").Want(t, 0)
-	labtest.WaitFor(t, "the host to learn of its removal", time.Minute, func() bool {
+	wait.Within(t, "the host to learn of its removal", time.Minute, func() bool {
 		return s.Exec(t, host, "test", "-e", "/var/lib/pim-ssh/host/removal.json").Code == 0
 	})
 	breakGlass()

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 func TestManySudoRuns(t *testing.T) {
@@ -33,12 +34,12 @@ func (s fullLab) endAheadOfRuns(t *testing.T) {
 	s.Cut(t, "db1")
 	waiting := func() string { return s.Exec(t, "db1", "ls", hostAgentDir+"/reports").Want(t, 0).Out }
 	runs := 0
-	labtest.WaitFor(t, "enough waiting reports", time.Minute, func() bool {
+	wait.Within(t, "enough waiting reports", time.Minute, func() bool {
 		runs++
 		s.ExecAs(t, "db1", "alice", "sudo", "-n", "-u", "postgres", "true", fmt.Sprint("cut-", runs)).Want(t, 0)
 		return strings.Count(waiting(), ".json") >= 15
 	})
-	labtest.WaitFor(t, "the end in the spool", 2*time.Minute, func() bool { return strings.Contains(waiting(), "-end") })
+	wait.Within(t, "the end in the spool", 2*time.Minute, func() bool { return strings.Contains(waiting(), "-end") })
 	s.Heal(t, "db1")
 	s.awaitReport(t, "db1", "the second end", 2*time.Minute, statement.GrantEnded, statement.Report.IsCaughtUp)
 
@@ -52,7 +53,7 @@ func (s fullLab) endAheadOfRuns(t *testing.T) {
 	}
 	var said string
 	folders := 0
-	if !labtest.Poll(time.Minute, func() bool { // a broker signs its checkpoint a moment after it logs the second end
+	if !wait.Poll(time.Minute, func() bool { // a broker signs its checkpoint a moment after it logs the second end
 		folders++
 		said = s.pim(t, "frank", "evidence", grant, "-o", fmt.Sprint("cut-off-", folders)).Want(t, 0).Err
 		return !strings.Contains(said, "may arrive")
@@ -65,7 +66,7 @@ func (s fullLab) playbookOnRecord(t *testing.T, grant string) {
 	s.runMany(t, "run", playbookRuns)
 	last := time.Now()
 	var rows map[string]int
-	labtest.WaitFor(t, "all runs on record", 10*time.Minute, func() bool {
+	wait.Within(t, "all runs on record", 10*time.Minute, func() bool {
 		rows = s.exportedRuns(t, "run")
 		return len(rows) == playbookRuns
 	})
@@ -90,12 +91,12 @@ func (s fullLab) playbookOnRecord(t *testing.T, grant string) {
 // runsPastTheBudget lowers the budget. The runs go on until one is summed up, because the day may end meanwhile.
 func (s fullLab) runsPastTheBudget(t *testing.T, grant string) {
 	s.revise(t, "host: 100MB", "host: 100kB")
-	labtest.WaitFor(t, "a sum of runs", 5*time.Minute, func() bool {
+	wait.Within(t, "a sum of runs", 5*time.Minute, func() bool {
 		s.runMany(t, "more", 20)
 		return strings.Contains(s.pim(t, "alice", "show", grant).Want(t, 0).Out, " summary ")
 	})
 	s.runMany(t, "hidden", 1)
-	labtest.WaitFor(t, "the run in the journal", time.Minute, func() bool {
+	wait.Within(t, "the run in the journal", time.Minute, func() bool {
 		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/true hidden-1")
 	})
 	s.pim(t, "dave", "revoke", grant).Want(t, 0)
@@ -103,7 +104,7 @@ func (s fullLab) runsPastTheBudget(t *testing.T, grant string) {
 	if alerts := s.pim(t, "dave", "alerts", "-o", "json").Want(t, 0).Out; !strings.Contains(alerts, `"rule":"daily_budget"`) {
 		t.Errorf("operators are not told:\n%s", alerts)
 	}
-	labtest.WaitFor(t, "audit grants to say so", time.Minute, func() bool {
+	wait.Within(t, "audit grants to say so", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "grants").Want(t, 0).Out, "only counted, not itemised")
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // playbookRuns is how many sudo runs a large playbook makes on one host.
@@ -64,7 +65,7 @@ func (s fullLab) sealedLog(t testing.TB) (kept, uncompressed float64) {
 		bundle := fmt.Sprintf("%s/events/%03d.gz", dir, n)
 		for _, path := range []string{bundle, fmt.Sprintf("%s/record/tile/0/%03d", dir, n)} {
 			var stat syscall.Stat_t
-			labtest.WaitFor(t, path, time.Minute, func() bool { return syscall.Stat(path, &stat) == nil })
+			wait.Within(t, path, time.Minute, func() bool { return syscall.Stat(path, &stat) == nil })
 			kept += float64(stat.Blocks * 512)
 		}
 		data, err := os.ReadFile(bundle)
@@ -86,7 +87,7 @@ func BenchmarkPlaybook(b *testing.B) {
 	s.grantSudo(b)
 	s.runMany(b, "run", playbookRuns)
 	last := time.Now()
-	labtest.WaitFor(b, "all runs on record", 10*time.Minute, func() bool { return len(s.exportedRuns(b, "run")) == playbookRuns })
+	wait.Within(b, "all runs on record", 10*time.Minute, func() bool { return len(s.exportedRuns(b, "run")) == playbookRuns })
 	b.ReportMetric(milliseconds(time.Since(last)), "on-record-ms")
 	kept, uncompressed := s.sealedLog(b)
 	if found := len(s.exportedRuns(b, "run")); found != playbookRuns {

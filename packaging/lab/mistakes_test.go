@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // mistake is what an administrator or a tool gets wrong on an enforcing host. It is planted like a hole.
@@ -175,7 +175,7 @@ func TestMistakesLockNobodyOut(t *testing.T) {
 	t.Run("no D-Bus", func(t *testing.T) { // the agent still checks and repairs
 		s.root(t, host, `systemctl stop dbus.socket dbus.service; rm /etc/sudoers.d/zz-pim-ssh
 			! busctl status >/dev/null 2>&1`).Want(t, 0)
-		labtest.WaitFor(t, "the file put back", timeout, func() bool {
+		wait.Within(t, "the file put back", timeout, func() bool {
 			return s.root(t, host, "test -e /etc/sudoers.d/zz-pim-ssh").Code == 0
 		})
 		s.awaitGrant(t, host, s.addDossier(t, host,
@@ -202,10 +202,10 @@ func (s *hostLab) makeMistake(t *testing.T, host string, m mistake, login []stri
 	if !m.unseen {
 		looked := s.agentChecks(t, host)
 		s.root(t, host, "touch /etc/pim-ssh").Want(t, 0) // the agent does not watch every file with a mistake
-		labtest.WaitFor(t, "the agent's own look", timeout, func() bool { return s.agentChecks(t, host) > looked })
+		wait.Within(t, "the agent's own look", timeout, func() bool { return s.agentChecks(t, host) > looked })
 	}
 	if m.noSudo {
-		labtest.WaitFor(t, "a login by the grant", timeout,
+		wait.Within(t, "a login by the grant", timeout,
 			func() bool { return s.ExecAs(t, host, "alice", login...).Code == 0 })
 	} else {
 		s.awaitSudo(t, host)

@@ -22,6 +22,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // monitored is three brokers and two hosts that Debian's Prometheus scrapes by TLS.
@@ -140,7 +141,7 @@ func (s *monitored) get(address string) (status int, body string) {
 // await waits until a query has a result that is a number.
 func (s *monitored) await(t *testing.T, query string) {
 	t.Helper()
-	labtest.WaitFor(t, query, timeout, func() bool {
+	wait.Within(t, query, timeout, func() bool {
 		var conn net.Conn
 		s.Inside(t, func() error { conn, _ = net.Dial("tcp", prometheusAt); return nil })
 		if conn == nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // mosh starts its server over ssh, and that recorded command exits at once. The shell runs in the server, unrecorded.
@@ -27,7 +28,7 @@ func TestMoshIsAGapOrIsEnded(t *testing.T) {
 		s.awaitPlayed(t, id, 1, gap)
 		prints(t, shell, "still")
 		s.pim(t, "alice", "return", id).Want(t, 0)
-		labtest.WaitFor(t, "mosh-server to end with the grant", timeout, func() bool { return isGone(t) })
+		wait.Within(t, "mosh-server to end with the grant", timeout, func() bool { return isGone(t) })
 		s.awaitPlayed(t, id, 1, gap)
 	})
 	t.Run("record: required", func(t *testing.T) {
@@ -35,7 +36,7 @@ func TestMoshIsAGapOrIsEnded(t *testing.T) {
 		s.awaitSuccess(t, "db1", "root", "journalctl -u pim-hostd | grep 'grant open.*"+id+"'")
 		shell := mosh(t, "erin")
 		s.awaitPlayed(t, id, 1, gap)
-		labtest.WaitFor(t, "the agent to end mosh-server", timeout, func() bool { return isGone(t) })
+		wait.Within(t, "the agent to end mosh-server", timeout, func() bool { return isGone(t) })
 		shell.Wait(t, timeout)
 		s.awaitJournal(t, "db1", "pim-hostd", "ending a session: its role requires recording")
 	})

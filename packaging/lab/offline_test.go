@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // staleRoles are a role with each `offline` limit, on every host, without approval.
@@ -67,7 +68,7 @@ func (s fullLab) offlineBounds(t *testing.T) {
 		"window": func() bool { return sudo("alice", "-u postgres true").Code == 0 },
 	}
 	for mode, start := range starts {
-		labtest.WaitFor(t, mode, time.Minute, start)
+		wait.Within(t, mode, time.Minute, start)
 	}
 	s.awaitSuccess(t, "web1", "bob", "sudo -n true")
 	s.BeginLab(t, "exec", "web1", "--as", "bob", "--", "sudo", "-n", "sleep", "7991")
@@ -77,24 +78,24 @@ func (s fullLab) offlineBounds(t *testing.T) {
 	s.wantNoStartAfterBound(t, "strict", "bob", "true")
 	// Attack: alice's grant for another role is live, so PAM accepts her. The stale role's rule must not work because
 	// of it.
-	labtest.WaitFor(t, "a stale role's rule beside a live one", time.Minute, func() bool {
+	wait.Within(t, "a stale role's rule beside a live one", time.Minute, func() bool {
 		return sudo("alice", "id").Code != 0
 	})
-	labtest.WaitFor(t, "her other window goes on, once the stale rule is gone", time.Minute, starts["window"])
+	wait.Within(t, "her other window goes on, once the stale rule is gone", time.Minute, starts["window"])
 	s.wantNoStartAfterBound(t, "grace", "erin", "-u postgres true")
 	if len(s.running(t, "web1", "sleep 7991")) == 0 {
 		t.Error("what ran ended with the bound: only its window or a revocation ends it")
 	}
 	// otherwise web1 would count as connected
-	labtest.WaitFor(t, "the broker to see that nobody is there", time.Minute, func() bool {
+	wait.Within(t, "the broker to see that nobody is there", time.Minute, func() bool {
 		return s.Exec(t, "b1", "ss", "-Htn", "state", "established", "dst", "10.77.0.22").Want(t, 0).Out == ""
 	})
 	s.Heal(t, "web1")
-	labtest.WaitFor(t, "the revocation to arrive", time.Minute, func() bool {
+	wait.Within(t, "the revocation to arrive", time.Minute, func() bool {
 		return len(s.running(t, "web1", "sleep 7991")) == 0
 	})
 	for mode, start := range starts {
-		labtest.WaitFor(t, mode+" starts again", time.Minute, start)
+		wait.Within(t, mode+" starts again", time.Minute, start)
 	}
 	s.wantNoAccess(t, "bob", "web1", "root")
 }
@@ -110,7 +111,7 @@ func (s fullLab) wantNoStartAfterBound(t *testing.T, mode, person, line string) 
 		t.Fatal(err)
 	}
 	var refused labtest.Result
-	labtest.WaitFor(t, mode+" starts nothing more", time.Minute, func() bool {
+	wait.Within(t, mode+" starts nothing more", time.Minute, func() bool {
 		typed := time.Now()
 		refused = s.ExecAs(t, "web1", person, "sh", "-c", "sudo -n "+line)
 		if age := typed.Sub(received); refused.Code == 0 && age > offlineBound[mode]+imprecise {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // otherWay is a way to privilege that does not go through our checks. It must work while the host observes, or the row
@@ -73,7 +73,7 @@ func TestOtherWaysToPrivilege(t *testing.T) {
 	for _, d := range sampleRows(t, otherWays, func(d otherWay) string { return d.kind }) {
 		t.Run(d.sentence, func(t *testing.T) {
 			s.plantWay(t, observing, d)
-			labtest.WaitFor(t, "it to work on a host that observes", timeout, func() bool {
+			wait.Within(t, "it to work on a host that observes", timeout, func() bool {
 				return s.wayWorks(t, observing, d)
 			})
 			s.plantWay(t, enforcing, d)

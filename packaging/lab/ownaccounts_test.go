@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // ownLab has the role own, which opens or makes the own accounts of alice, erin and gwen on db1. The role look gives
@@ -57,7 +58,7 @@ func (s ownLab) root(t *testing.T, line string) labtest.Result {
 
 func (s ownLab) awaitRoot(t *testing.T, line string) {
 	t.Helper()
-	labtest.WaitFor(t, line, time.Minute, func() bool { return s.root(t, line).Code == 0 })
+	wait.Within(t, line, time.Minute, func() bool { return s.root(t, line).Code == 0 })
 }
 
 // sshWith logs in with one key and perhaps its certificate, and with nothing of pim-ssh.
@@ -76,7 +77,7 @@ func (s ownLab) authorize(t *testing.T, account, line string) {
 // awaitLoginUnder waits until plain ssh puts a person into the unit of a grant.
 func (s ownLab) awaitLoginUnder(t *testing.T, person, grant string) {
 	t.Helper()
-	labtest.WaitFor(t, person+" logs in under "+grant, time.Minute, func() bool {
+	wait.Within(t, person+" logs in under "+grant, time.Minute, func() bool {
 		return strings.Contains(s.ssh(t, person, "db1", "cat /proc/self/cgroup").Out, "/pim-"+grant+".service/")
 	})
 }
@@ -115,7 +116,7 @@ func (s ownLab) opens(t *testing.T) {
 
 	// sudo under a grant that opens no own account works in this login.
 	other := s.grant(t, "alice", "db-admin@db1", "10m", "bob")
-	labtest.WaitFor(t, "sudo of another grant works in the login", timeout, func() bool {
+	wait.Within(t, "sudo of another grant works in the login", timeout, func() bool {
 		return s.ssh(t, "alice", "db1", "sudo -n -u postgres id -un").Out == "postgres\n"
 	})
 	s.pim(t, "alice", "return", other).Want(t, 0)
@@ -131,7 +132,7 @@ func (s ownLab) opens(t *testing.T) {
 	s.sshWith(t, "alice", certified, "alice").Refused(t)
 	s.root(t, "sed -i /^cert-authority/d ~alice/.ssh/authorized_keys").Want(t, 0)
 	s.wantUsualLogin(t, "alice")
-	labtest.WaitFor(t, "gwen's job ends with her window", time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7961")) == 0 })
+	wait.Within(t, "gwen's job ends with her window", time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7961")) == 0 })
 	s.Start(t, "db1")
 	s.pim(t, "alice", "return", grantOf(request)).Want(t, 0)
 }
@@ -180,7 +181,7 @@ func (s ownLab) takesListedKeys(t *testing.T) {
 		}
 	}
 	s.revise(t, leaver, "", "\nroles:\n", "\nlisted_keys_only: {hosts: any}\nroles:\n")
-	labtest.WaitFor(t, "bob logs in with his listed key", time.Minute, func() bool { return s.ssh(t, "bob", "db1", "true").Code == 0 })
+	wait.Within(t, "bob logs in with his listed key", time.Minute, func() bool { return s.ssh(t, "bob", "db1", "true").Code == 0 })
 	s.awaitRoot(t, "pim-hostd doctor --holes")
 	if got := s.root(t, "pim-hostd surface | grep -o '\"written\":.*'").Want(t, 0).Out; strings.Contains(got, ":false") {
 		t.Errorf("what the revision wrote would be residue: %s", got)

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/browser/browsertest"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // pageMachine serves the page. Nobody asks for access to it.
@@ -109,7 +110,7 @@ func (s fullLab) uidOf(t *testing.T, person string) int {
 
 func (s fullLab) awaitPostgres(t *testing.T, person string) {
 	t.Helper()
-	labtest.WaitFor(t, person+"'s login", timeout, func() bool { return s.ssh(t, person, "postgres@db1", "id -un").Out == "postgres\n" })
+	wait.Within(t, person+"'s login", timeout, func() bool { return s.ssh(t, person, "postgres@db1", "id -un").Out == "postgres\n" })
 }
 
 // startPage runs the package's unit, with a certificate that desk can be told to trust.
@@ -133,7 +134,7 @@ func (s fullLab) enrolPasskey(t *testing.T, person string, phone *browsertest.Ta
 	phone.Authenticator()
 	add := s.Begin(t, person, "env", "SSL_CERT_FILE=/srv/page.crt", "pim-ssh", "passkey", "add")
 	var link []string
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		link = regexp.MustCompile(`(https://\S+/enrol/[\w-]+)\s`).FindStringSubmatch(add.Output())
 		return link != nil || add.Ended()
 	}) || link == nil {

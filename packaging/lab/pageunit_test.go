@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // The page is off when it is installed, runs without root after the commands of its guide, does not start beside a
@@ -48,7 +48,7 @@ func TestPageRunsByItsUnit(t *testing.T) {
 	s.root(t, host, "set -e; cd /root\n"+string(steps)).Want(t, 0)
 	awaitJournal := func(words string) {
 		t.Helper()
-		labtest.WaitFor(t, "the page to log "+words, time.Minute, func() bool {
+		wait.Within(t, "the page to log "+words, time.Minute, func() bool {
 			return strings.Contains(s.root(t, host, "journalctl -q -o cat -u pim-ssh-page").Out, words)
 		})
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // platform is a system of systems.sh on which hosts must enforce.
@@ -108,14 +109,14 @@ func (s platformLab) root(t *testing.T, line string) string {
 func (s platformLab) awaitOutput(t *testing.T, words, person string, args ...string) {
 	t.Helper()
 	var got labtest.Result
-	if !labtest.Poll(timeout, func() bool { got = s.pim(t, person, args...); return strings.Contains(got.Out, words) }) {
+	if !wait.Poll(timeout, func() bool { got = s.pim(t, person, args...); return strings.Contains(got.Out, words) }) {
 		t.Fatalf("pim-ssh %v does not say %q:\n%s%s", args, words, got.Out, got.Err)
 	}
 }
 
 func (s platformLab) awaitGone(t *testing.T, words string) {
 	t.Helper()
-	labtest.WaitFor(t, "the end of "+words, timeout, func() bool { return len(s.running(t, "db1", words)) == 0 })
+	wait.Within(t, "the end of "+words, timeout, func() bool { return len(s.running(t, "db1", words)) == 0 })
 }
 
 func (s platformLab) story(t *testing.T) {
@@ -163,7 +164,7 @@ func (s platformLab) upgrade(t *testing.T) {
 	const agent = "systemctl is-active -q pim-hostd && systemctl show -P MainPID pim-hostd"
 	before := s.root(t, agent)
 	s.ssh(t, "alice", "root@db1", s.install+" "+s.putPackage(t, s.Lab)).Want(t, 0)
-	labtest.WaitFor(t, "the new agent", timeout, func() bool {
+	wait.Within(t, "the new agent", timeout, func() bool {
 		now := s.Exec(t, "db1", "sh", "-c", agent)
 		return now.Code == 0 && now.Out != before
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // A thief has the key of the steward dave, and makes mallory eligible for a role that needs no approval. The steward
@@ -43,13 +44,13 @@ func TestAStoppedRevisionNeverOpensAHost(t *testing.T) {
 	wantKeptOut()
 	s.pim(t, "carol", "policy", "stop", "--yes").Want(t, 0)
 	s.awaitPolicy(t, "web1", "revision=2")
-	labtest.WaitFor(t, "the end of the delay", 2*delay, func() bool { return time.Since(due) > 5*time.Second })
+	wait.Within(t, "the end of the delay", 2*delay, func() bool { return time.Since(due) > 5*time.Second })
 	s.pim(t, "dave", "policy", "apply", "/tmp/stolen").Want(t, 3)
 	wantKeptOut()
 
 	s.Cut(t, "web1")
 	s.pim(t, "dave", "policy", "propose", "--yes").Want(t, 0)
-	labtest.WaitFor(t, "revision 3 to take effect on db1", 4*delay, func() bool {
+	wait.Within(t, "revision 3 to take effect on db1", 4*delay, func() bool {
 		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), `now using a new policy revision" revision=3`)
 	})
 	s.Heal(t, "web1")
@@ -58,6 +59,6 @@ func TestAStoppedRevisionNeverOpensAHost(t *testing.T) {
 		t.Errorf("web1 has waited again:\n%s", journal)
 	}
 	s.grant(t, "mallory", "web-deploy@web1", "5m")
-	labtest.WaitFor(t, "mallory's login", time.Minute, func() bool { return s.ssh(t, "mallory", "deploy@web1", "true").Code == 0 })
+	wait.Within(t, "mallory's login", time.Minute, func() bool { return s.ssh(t, "mallory", "deploy@web1", "true").Code == 0 })
 	s.pim(t, "frank", "audit", "verify").Want(t, 0)
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const forkRunbook = "The policy has forked"
@@ -44,7 +44,7 @@ func (f forkedLab) forkByRace(t *testing.T) {
 		grep 'same revision number' race.log && exit
 	done; cat race.log; exit 1`).Want(t, 0)
 	for _, host := range []string{"db1", "web1"} {
-		labtest.WaitFor(t, host+" to stop", timeout, func() bool {
+		wait.Within(t, host+" to stop", timeout, func() bool {
 			return strings.Contains(f.Journal(t, host, "pim-hostd"), "GRANTING HAS STOPPED")
 		})
 		f.ssh(t, "alice", "root@"+host, "true").Refused(t)
@@ -53,7 +53,7 @@ func (f forkedLab) forkByRace(t *testing.T) {
 
 func (f forkedLab) awaitDoctor(t *testing.T, words string) {
 	t.Helper()
-	labtest.WaitFor(t, "doctor to say: "+words, timeout, func() bool { return strings.Contains(f.pim(t, "dave", "doctor").Out, words) })
+	wait.Within(t, "doctor to say: "+words, timeout, func() bool { return strings.Contains(f.pim(t, "dave", "doctor").Out, words) })
 }
 
 func (f forkedLab) upgrade(t *testing.T) {
@@ -63,7 +63,7 @@ func (f forkedLab) upgrade(t *testing.T) {
 	f.awaitDoctor(t, "Policy fork: all grants are refused on db1, web1")
 	for _, host := range []string{"db1", "web1"} {
 		f.upgradePackages(t, host, "0.5.0", "pim-ssh-host", "pim-ssh")
-		labtest.WaitFor(t, host+"'s new agent to report its stop", timeout, func() bool {
+		wait.Within(t, host+"'s new agent to report its stop", timeout, func() bool {
 			state := f.pim(t, "dave", "host", "list", host).Out
 			return !strings.Contains(state, "0.5.0") && strings.Contains(state, "granting_stopped")
 		})
@@ -78,7 +78,7 @@ func (f forkedLab) resolve(t *testing.T) {
 	f.follow(t, readGuide(t, "operate/runbooks.md").section(t, forkRunbook))
 	f.awaitLoginTo(t, "alice", "root@db1")
 	f.awaitLoginTo(t, "alice", "root@web1")
-	labtest.WaitFor(t, "doctor to name no fork", timeout, func() bool {
+	wait.Within(t, "doctor to name no fork", timeout, func() bool {
 		doctor := f.pim(t, "dave", "doctor")
 		return doctor.Code == 0 && !strings.Contains(doctor.Out, "fork")
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // Two stewards change the policy at the same moment, 50 times, and then one of them runs 20 commands in parallel.
@@ -47,7 +48,7 @@ func (s fullLab) addSecondSteward(t *testing.T) {
 
 func (s fullLab) awaitLoginTo(t *testing.T, user, destination string) {
 	t.Helper()
-	labtest.WaitFor(t, user+"'s login to "+destination, timeout, func() bool { return s.ssh(t, user, destination, "true").Code == 0 })
+	wait.Within(t, user+"'s login to "+destination, timeout, func() bool { return s.ssh(t, user, destination, "true").Code == 0 })
 }
 
 // raceStewards has dave and carol each add a group in every round. A loser repeats the command. Afterwards every group

@@ -18,6 +18,7 @@ import (
 
 	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // cloudLab has five machines that have never been on, with Debian's cloud-init and our package.
@@ -63,7 +64,7 @@ func TestPools(t *testing.T) {
 	t.Run("a grant from before they existed reaches them", func(t *testing.T) {
 		for machine, name := range cloudHosts {
 			var got labtest.Result
-			labtest.Poll(timeout, func() bool { // a host is listed before it has all its grants
+			wait.Poll(timeout, func() bool { // a host is listed before it has all its grants
 				got = s.As(t, "alice", "ssh", "postgres@"+name, "hostname")
 				return got.Code == 0
 			})
@@ -90,7 +91,7 @@ func TestPools(t *testing.T) {
 		s.Exec(t, "db1", "systemctl", "stop", "pim-hostd.socket", "pim-hostd").Want(t, 0) // a power cut alone leaves a gap
 		s.KillMachine(t, "db1")
 		s.Start(t, "db1")
-		labtest.WaitFor(t, "a token after the reboot", 2*time.Minute, func() bool {
+		wait.Within(t, "a token after the reboot", 2*time.Minute, func() bool {
 			return strings.Contains(s.events(t), "web-i-21 renews its enrolment")
 		})
 		if got := s.hosts(t, "erin"); got != "app-h4 app-h5 web-i-21 web-i-22" { // web-i-23 has not renewed
@@ -114,7 +115,7 @@ func TestPools(t *testing.T) {
 		s.As(t, "alice", "ssh", "postgres@web-i-22", "true").Want(t, 0)
 		for _, want := range []string{"host app-h5 leaves pool app: it stopped reporting", "web-i-22 rejoins pool web"} {
 			var events string
-			if !labtest.Poll(timeout, func() bool { events = s.events(t); return strings.Contains(events, want) }) {
+			if !wait.Poll(timeout, func() bool { events = s.events(t); return strings.Contains(events, want) }) {
 				t.Errorf("want %q in:\n%s", want, events)
 			}
 		}
@@ -237,7 +238,7 @@ func (s *cloudLab) hosts(t *testing.T, person string) string {
 func (s *cloudLab) awaitHosts(t *testing.T, want string) {
 	t.Helper()
 	var listed string
-	if labtest.Poll(5*time.Minute, func() bool {
+	if wait.Poll(5*time.Minute, func() bool {
 		listed = s.As(t, "dave", "pim-ssh", "host", "list", "-o", "json").Out
 		return slices.EqualFunc(slices.Collect(strings.Lines(listed)), strings.Fields(want), func(line, name string) bool {
 			return regexp.MustCompile(`"name":"` + name + `".*"mode":"enforcing".*"granting":true`).MatchString(line)
@@ -256,7 +257,7 @@ func (s *cloudLab) awaitHosts(t *testing.T, want string) {
 func (s *cloudLab) awaitVerdict(t *testing.T, host, want string) {
 	t.Helper()
 	var got labtest.Result
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		got = s.As(t, "frank", "pim-ssh", "audit", "grants", "--host", host, "--account", "root", "--since", "1h",
 			"--json", "--with-verdict")
 		lines := strings.Split(strings.TrimSpace(got.Out), "\n")

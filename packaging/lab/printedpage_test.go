@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // typedOnPage matches the lines of the printed page that custodians type.
@@ -39,7 +40,7 @@ func TestBreakglassByThePrintedPage(t *testing.T) {
 	if output.Code != 1 || !strings.HasPrefix(output.Out, "web1: ") {
 		t.Errorf("a host that one key opens passed: exit %d, %s%s", output.Code, output.Out, output.Err)
 	}
-	labtest.WaitFor(t, "policy check to name that host", timeout, func() bool {
+	wait.Within(t, "policy check to name that host", timeout, func() bool {
 		output = l.As(t, "dave", "sh", "-c", "pim-ssh policy show -o yaml >p.yaml && pim-ssh policy check p.yaml")
 		return strings.Contains(output.Err, "break-glass on web1: breakglass_")
 	})
@@ -69,7 +70,7 @@ func TestBreakglassByThePrintedPage(t *testing.T) {
 			custodians.Type(t, "echo $(id -un) after $SECONDS s; exit")
 			custodians.Expect(t, "root after", timeout)
 			// otherwise sudo's terminal reads the next line
-			labtest.WaitFor(t, "the shell to ask again", timeout, func() bool {
+			wait.Within(t, "the shell to ask again", timeout, func() bool {
 				return strings.Count(custodians.Output(), "breakglass@db1:/$") == 2
 			})
 			custodians.Type(t, "exit")
@@ -86,7 +87,7 @@ func TestBreakglassByThePrintedPage(t *testing.T) {
 	l.Do(t, "start", "b1")
 	l.Do(t, "start", "db1")
 	l.Exec(t, "desk", "cp", "/root/hosts", "/etc/hosts").Want(t, 0)
-	labtest.WaitFor(t, "the entry in frank's inbox", timeout, func() bool {
+	wait.Within(t, "the entry in frank's inbox", timeout, func() bool {
 		return strings.Contains(l.As(t, "frank", "pim-ssh", "inbox").Out, "e-4@db1")
 	})
 }

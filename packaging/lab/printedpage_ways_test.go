@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // wantOneDrill waits for the four entries of a drill of two hosts, which ring once and take one review.
 func wantOneDrill(t *testing.T, l *labtest.Lab) {
 	t.Helper()
-	labtest.WaitFor(t, "the entries of the drill", timeout, func() bool {
+	wait.Within(t, "the entries of the drill", timeout, func() bool {
 		return strings.Contains(l.As(t, "frank", "pim-ssh", "inbox").Out, "4 logins with break-glass keys")
 	})
 	alerts := l.As(t, "frank", "pim-ssh", "alerts", "-o", "json").Out

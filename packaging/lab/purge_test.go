@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // oldHost boots a host without pim-ssh, with an earlier sudo rule and an account that lingers.
@@ -231,7 +231,7 @@ func TestUpgradeInsideAWindow(t *testing.T) {
 	agent := s.root(t, host, "systemctl show -P MainPID pim-hostd").Out
 	s.Put(t, host, "/root/package.deb", 0o644, read(t, next))
 	s.root(t, host, "DEBIAN_FRONTEND=noninteractive dpkg -i /root/package.deb").Want(t, 0)
-	labtest.WaitFor(t, "the new agent", timeout, func() bool {
+	wait.Within(t, "the new agent", timeout, func() bool {
 		now := s.root(t, host, "systemctl is-active -q pim-hostd && systemctl show -P MainPID pim-hostd")
 		return now.Code == 0 && now.Out != agent
 	})

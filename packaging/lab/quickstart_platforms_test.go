@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 func TestQuickstartOnDebianTesting(t *testing.T) {
@@ -37,7 +37,7 @@ func renumberVM(t *testing.T, r *guideReader) {
 	r.after[runbook.commands[1].line] = func(t *testing.T) {
 		r.shell.Type(t, "echo 'broker: 127.0.0.1:7443' | sudo tee -a /etc/pim-ssh/host.yaml && sudo systemctl restart pim-hostd; echo status=$?")
 		r.shell.Expect(t, "status=0", time.Minute)
-		labtest.WaitFor(t, "db1 to reconnect", time.Minute, func() bool {
+		wait.Within(t, "db1 to reconnect", time.Minute, func() bool {
 			return strings.Contains(r.pim(t, "dave", "host", "list", "-o", "json").Out, "policy_version")
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestHostsAreHeardInTime follows a host through what used to delay its word: many changes of its mode, many reports
@@ -31,11 +32,11 @@ func TestHostsAreHeardInTime(t *testing.T) {
 func (p probedHost) loginAfterAnOutage(t *testing.T) {
 	p.awaitReady(t)
 	p.Kill(t, "b1")
-	labtest.WaitFor(t, "the host to have been alone for a while", timeout, func() bool {
+	wait.Within(t, "the host to have been alone for a while", timeout, func() bool {
 		return p.Exec(t, p.host, "find", hostAgentDir+"/heard", "-not", "-newermt", "-25 seconds").Out != ""
 	})
 	p.Start(t, "b1")
-	labtest.WaitFor(t, "the broker", timeout, func() bool { return p.pim(t, "dave", "whoami").Code == 0 })
+	wait.Within(t, "the broker", timeout, func() bool { return p.pim(t, "dave", "whoami").Code == 0 })
 	grant, said := p.request(t)
 	t.Logf("request said: %s", said)
 	p.try(t, "logins").Want(t, 0)
@@ -54,14 +55,14 @@ func (p probedHost) endBehindSudoRuns(t *testing.T) {
 		_, _ = fmt.Sscan(p.Exec(t, p.host, "sh", "-c", "cat "+hostAgentDir+"/reports/* | wc -c").Out, &kB)
 		return kB / 1000
 	}
-	labtest.WaitFor(t, "the host's burst used up", 3*timeout, func() bool { return waiting() < 2500 })
+	wait.Within(t, "the host's burst used up", 3*timeout, func() bool { return waiting() < 2500 })
 	revoked := p.pim(t, "dave", "revoke", grant).Want(t, 0)
 	left := waiting()
 	t.Logf("revoke took %v, and %d kB of reports still wait", revoked.Took, left)
 	if strings.Contains(revoked.Out+revoked.Err, "0 of 1") || left < 600 {
 		t.Errorf("%d kB of reports wait, and revoke says: %s%s", left, revoked.Out, revoked.Err)
 	}
-	labtest.WaitFor(t, "all reports sent", 4*timeout, func() bool { return waiting() == 0 })
+	wait.Within(t, "all reports sent", 4*timeout, func() bool { return waiting() == 0 })
 }
 
 func (p probedHost) switchOften(t *testing.T) {
@@ -76,7 +77,7 @@ func (p probedHost) switchOften(t *testing.T) {
 		p.Exec(t, p.host, "pim-hostd", command).Want(t, 0)
 		p.awaitLine(t, mode, func(l readyLine) bool { return l.Mode == mode && l.Granting == (i%2 == 1) })
 	}
-	labtest.WaitFor(t, "an alert for each", timeout, func() bool {
+	wait.Within(t, "an alert for each", timeout, func() bool {
 		return strings.Count(p.pim(t, "dave", "alerts", "-o", "json").Out, `"rule":"host_observing"`) == switches
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // probeRole needs no approval, and opens a login and sudo on every host.
@@ -150,7 +151,7 @@ func (l readyLine) shows(b breakage) bool {
 func (p probedHost) awaitLine(t *testing.T, what string, holds func(readyLine) bool) (line readyLine) {
 	t.Helper()
 	began := time.Now()
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		for text := range strings.Lines(p.pim(t, "dave", "host", "list", "-o", "json").Want(t, 0).Out) {
 			var one readyLine
 			if err := json.Unmarshal([]byte(text), &one); err != nil {
@@ -196,7 +197,7 @@ func (p probedHost) try(t *testing.T, part string) labtest.Result {
 func (p probedHost) wantAgreement(t *testing.T, line readyLine, grant string, deaf bool) {
 	t.Helper()
 	if !deaf { // else a refusal would prove nothing
-		labtest.WaitFor(t, "the grant on "+p.host, timeout, func() bool {
+		wait.Within(t, "the grant on "+p.host, timeout, func() bool {
 			// A dossier that the disk refuses has a copy in /run.
 			return p.Exec(t, p.host, "sh", "-c", `test -e "$0/dossiers/$1" || test -e /run/pim-ssh/reports-*/file+dossiers+"$1"`,
 				hostAgentDir, grant[2:]+".json").Code == 0
@@ -204,7 +205,7 @@ func (p probedHost) wantAgreement(t *testing.T, line readyLine, grant string, de
 	}
 	for _, part := range []string{"logins", "sudo"} {
 		var got labtest.Result
-		if line.works(part) && !labtest.Poll(timeout, func() bool { got = p.try(t, part); return got.Code == 0 }) {
+		if line.works(part) && !wait.Poll(timeout, func() bool { got = p.try(t, part); return got.Code == 0 }) {
 			t.Errorf("host list promises %s, which fails: %s\n%+v", part, got.Err, line)
 		}
 	}
@@ -221,7 +222,7 @@ func (p probedHost) wantOnlyWarning(t *testing.T, line readyLine, id string) {
 	if !line.Granting || !line.works("logins") || !line.works("sudo") {
 		t.Errorf("host list does not promise that grants work: %+v", line)
 	}
-	labtest.WaitFor(t, id+" in host show", timeout, func() bool {
+	wait.Within(t, id+" in host show", timeout, func() bool {
 		return strings.Contains(p.pim(t, "dave", "host", "show", p.host).Want(t, 0).Out, id+": ")
 	})
 }
@@ -292,7 +293,7 @@ func (p probedHost) requireTTY(t *testing.T) {
 	p.awaitSuccess(t, p.host, p.person, "sudo -n -u postgres true")
 	s.plantHole(t, p.host, h, "").Want(t, 0)
 	p.try(t, "sudo").Refused(t)
-	labtest.WaitFor(t, "the refusal in the record", timeout, func() bool {
+	wait.Within(t, "the refusal in the record", timeout, func() bool {
 		for _, e := range p.log(t) {
 			if payload := string(e.Proof.Payload); strings.Contains(payload, `"refused"`) &&
 				strings.Contains(payload, "tty") && strings.Contains(payload, grant) {
@@ -322,7 +323,7 @@ func (s fullLab) usedToken(t *testing.T) {
 	}
 	enrol("systemctl stop"+agentUnits+"; rm -r "+hostAgentDir+"; ", "db1.token") // a new machine
 	var said string
-	labtest.WaitFor(t, "the doctor to name the refusal", timeout, func() bool {
+	wait.Within(t, "the doctor to name the refusal", timeout, func() bool {
 		said = s.Exec(t, "web1", "pim-hostd", "doctor", "--rest").Out
 		return strings.Contains(said, "brokers_refuse")
 	})

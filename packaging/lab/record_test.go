@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const (
@@ -39,7 +40,7 @@ func TestRecord(t *testing.T) {
 	t.Run("what a window left behind, and what is privileged without one", s.residue)
 	t.Run("a host without contact is stale", func(t *testing.T) {
 		listed := regexp.MustCompile(`(?m)^db1 .* fresh .*\n(.*\n)*web1 .* stale: `)
-		labtest.WaitFor(t, "web1, which is off, to be listed as such", 2*timeout, func() bool {
+		wait.Within(t, "web1, which is off, to be listed as such", 2*timeout, func() bool {
 			return listed.MatchString(s.pim(t, "dave", "host", "list").Want(t, 0).Out)
 		})
 	})
@@ -94,7 +95,7 @@ func (s fullLab) reportedHeads(t *testing.T) {
 func (s fullLab) changedByte(t *testing.T) {
 	var got labtest.Result
 	// The next event replaces the tile with a whole one, and db1 may report at any time.
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		tile := strings.TrimSpace(s.Exec(t, "b1", "sh", "-c", "cd "+auditLogDir+
 			" && find tile/entries -type f | sort | head -n 1").Want(t, 0).Out)
 		if plain, isLink := strings.CutSuffix(tile, ".gz"); isLink { // to write into it would alter the events themselves
@@ -109,7 +110,7 @@ func (s fullLab) changedByte(t *testing.T) {
 		t.Errorf("exit code %d, and it says %s%s", got.Code, got.Out, got.Err)
 	}
 	s.Exec(t, "b1", "systemctl", "restart", "pim-brokerd").Want(t, 0)
-	labtest.WaitFor(t, "a sound record again", time.Minute, func() bool {
+	wait.Within(t, "a sound record again", time.Minute, func() bool {
 		return s.pim(t, "frank", "audit", "verify").Code == 0
 	})
 }
@@ -134,11 +135,11 @@ func (s fullLab) splitView(t *testing.T) {
 	s.Exec(t, "db1", "systemctl", "stop", "pim-hostd.socket", "pim-hostd.service").Want(t, 0)
 	s.Put(t, "db1", seenHead, 0o600, another)
 	s.Exec(t, "db1", "systemctl", "start", "pim-hostd.service").Want(t, 0)
-	labtest.WaitFor(t, "db1's journal to tell of it", time.Minute, func() bool {
+	wait.Within(t, "db1's journal to tell of it", time.Minute, func() bool {
 		return strings.Contains(s.Exec(t, "db1", "journalctl", "-u", "pim-hostd", "-b").Out,
 			"A BROKER'S AUDIT LOG CONTRADICTS AN EARLIER CHECKPOINT")
 	})
-	labtest.WaitFor(t, "the audit to name it", time.Minute, func() bool {
+	wait.Within(t, "the audit to name it", time.Minute, func() bool {
 		got := s.pim(t, "frank", "audit", "verify")
 		return got.Code == 1 && strings.Contains(got.Err, "host db1 was shown an audit log of 3 events") &&
 			strings.Contains(got.Err, "host db1 reported")

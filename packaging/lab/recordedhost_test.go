@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // recordedHost is a host on which alice holds db-admin.
@@ -33,7 +33,7 @@ func (h recordedHost) setRecord(t *testing.T, record policy.Record) {
 		doc.Roles["db-admin"] = role
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{policy.Recipient(key.Recipient().String())}, Keep: statement.Day}
 	})
-	labtest.WaitFor(t, "user_readenv to follow the policy", timeout, func() bool {
+	wait.Within(t, "user_readenv to follow the policy", timeout, func() bool {
 		return (h.root(t, h.host, "grep -q user_readenv=1 /etc/pam.d/sshd").Code == 0) == (record == policy.RecordNone)
 	})
 	h.awaitEnforce(t, h.host)
@@ -140,7 +140,7 @@ func (h recordedHost) startFilesRunInside(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	h.root(t, h.host, "sed -i 's/user_readenv=0(pim-ssh)/user_readenv=1/' /etc/pam.d/sshd").Want(t, 0)
-	labtest.WaitFor(t, "the agent to turn user_readenv off again", timeout, func() bool {
+	wait.Within(t, "the agent to turn user_readenv off again", timeout, func() bool {
 		return h.root(t, h.host, "grep -q user_readenv=1 /etc/pam.d/sshd").Code != 0
 	})
 	h.awaitEnforce(t, h.host)
@@ -165,7 +165,7 @@ func (h recordedHost) peopleAreTold(t *testing.T) {
 		}
 	}
 	var left string
-	if !labtest.Poll(timeout, func() bool { // a recorder may outlive its sudo
+	if !wait.Poll(timeout, func() bool { // a recorder may outlive its sudo
 		left = h.root(t, h.host, "ls -A /run/pim-ssh/iolog").Want(t, 0).Out
 		return left == ""
 	}) {

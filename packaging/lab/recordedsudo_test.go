@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // sudoScripts are what people do with sudo, each with what it prints and a word that only its recording can have.
@@ -54,7 +55,7 @@ func TestRecordedSudoKeepsItsStreams(t *testing.T) {
 		shell.Type(t, "hunter2")
 		shell.Wait(t, time.Minute).Want(t, 3)
 
-		labtest.WaitFor(t, "the recorders on "+host+" to exit", time.Minute, func() bool {
+		wait.Within(t, "the recorders on "+host+" to exit", time.Minute, func() bool {
 			return s.Exec(t, host, "sh", "-c", "cat /proc/[0-9]*/comm | grep -qx pim-record").Code != 0
 		})
 		if left := s.Exec(t, host, "ls", "/run/pim-ssh/iolog").Want(t, 0); left.Out != "" {
@@ -62,7 +63,7 @@ func TestRecordedSudoKeepsItsStreams(t *testing.T) {
 		}
 		var played labtest.Result
 		missing := func(word string) bool { return !strings.Contains(played.Out, word) }
-		if !labtest.Poll(time.Minute, func() bool {
+		if !wait.Poll(time.Minute, func() bool {
 			played = s.pim(t, "frank", "play", grant, "--identity", "recordings.key", "--text")
 			return played.Code == 0 && !slices.ContainsFunc(words, missing)
 		}) || !missing("hunter2") {

@@ -91,7 +91,7 @@ func (s fullLab) keyboard(b *testing.B, person string) func() time.Duration {
 		b.Fatalf("the terminal shows %q: %v", line, err)
 	}
 	return func() time.Duration {
-		<-time.After(10 * time.Millisecond) // as between a person's keys, every process goes to sleep
+		time.Sleep(10 * time.Millisecond) // as between a person's keys, every process goes to sleep
 		typed := time.Now()
 		_, errKey := io.WriteString(keys, "x")
 		if echo, err := screen.ReadByte(); echo != 'x' {

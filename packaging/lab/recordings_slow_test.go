@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // moreRoles has strict for erin, which refuses and ends what cannot be recorded, and shell for alice, which records nothing.
@@ -82,7 +83,7 @@ func (s fullLab) waysToWork(t *testing.T) {
 	}
 	var line string
 	listed := regexp.MustCompile(`alice +recorded +db1 .* bob .*revoked by dave .*2 logins, 2 sudo runs, 4 recordings`)
-	if !labtest.Poll(timeout, func() bool { // a host reports sudo's commands some seconds later
+	if !wait.Poll(timeout, func() bool { // a host reports sudo's commands some seconds later
 		line = s.pim(t, "frank", "audit", "grants", "--host", "db1", "--since", "1h").Want(t, 0).Out
 		return listed.MatchString(line)
 	}) {
@@ -107,7 +108,7 @@ func (s fullLab) recordedWhileCutOff(t *testing.T) {
 func (s fullLab) outlivesItsRecorder(t *testing.T) {
 	await := func(command string, n int) {
 		t.Helper()
-		labtest.WaitFor(t, fmt.Sprint(n, " of ", command), timeout, func() bool { return len(s.running(t, "db1", command)) == n })
+		wait.Within(t, fmt.Sprint(n, " of ", command), timeout, func() bool { return len(s.running(t, "db1", command)) == n })
 	}
 	const terminal = "a terminal and its processes kept running, unrecorded, after the recording ended: "
 
@@ -171,10 +172,10 @@ func (s fullLab) recordedUntilPowerFails(t *testing.T) {
 	later := s.grant(t, "alice", "recorded@db1", "10m", "bob")
 	defer s.pim(t, "alice", "return", later)
 	s.Start(t, "db1")
-	labtest.WaitFor(t, "the command of sudo -i under its own grant, and not the later one", timeout, func() bool {
+	wait.Within(t, "the command of sudo -i under its own grant, and not the later one", timeout, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "show", id).Out, "sudo ran: /bin/bash")
 	})
-	labtest.WaitFor(t, "play to say where both recordings stop", timeout, func() bool {
+	wait.Within(t, "play to say where both recordings stop", timeout, func() bool {
 		return strings.Count(s.awaitPlayed(t, id, 1, "| login-42\n", "| sudo-42\n"), "== ended: the host shut down or crashed") == 2
 	})
 }
@@ -286,7 +287,7 @@ func (s fullLab) recordedUntilTheWindowEnds(t *testing.T) {
 		if !strings.Contains(got.Out, "stays-42") {
 			continue
 		}
-		labtest.WaitFor(t, "the end of the command", timeout, func() bool { return len(s.running(t, "web1", "sleep 7811")) == 0 })
+		wait.Within(t, "the end of the command", timeout, func() bool { return len(s.running(t, "web1", "sleep 7811")) == 0 })
 		s.awaitPlayed(t, id, 0, "| stays-42\n", wholeAndSound+"1 recording")
 		return
 	}

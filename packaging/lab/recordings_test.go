@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // play has frank run pim-ssh play with the recipient's key.
@@ -21,7 +22,7 @@ func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string)
 	t.Helper()
 	var got labtest.Result
 	var lacks []string
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		got = s.play(t, id, "--text")
 		lacks = nil
 		for _, want := range words {

@@ -13,6 +13,7 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // shortGrace is for how long a host of upWithShortGrace starts something under db-admin after its last contact.
@@ -36,7 +37,7 @@ func upWithShortGrace(t testing.TB, flags ...string) fullLab {
 // can back it up.
 func (s fullLab) wantRecovered(t *testing.T, recovered time.Time) {
 	t.Helper()
-	labtest.WaitFor(t, "db1 to have contact after the grace", shortGrace+time.Minute, func() bool {
+	wait.Within(t, "db1 to have contact after the grace", shortGrace+time.Minute, func() bool {
 		heard, err := time.Parse(time.RFC3339,
 			strings.TrimSpace(string(read(t, filepath.Join(s.Tree(t, "db1"), "var/lib/pim-ssh/host/heard")))))
 		return err == nil && heard.After(recovered.Add(shortGrace))

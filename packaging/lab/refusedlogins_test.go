@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // obstacle is a change of a host that may make logins as postgres fail despite a grant.
@@ -79,7 +79,7 @@ func (s *hostLab) refusedLogins(t *testing.T, host string, ssh []string) {
 // awaitAgentFinding waits until the agent has, or has not, a finding by its own look.
 func (s *hostLab) awaitAgentFinding(t *testing.T, host, id string, want bool) {
 	t.Helper()
-	labtest.WaitFor(t, "the agent's look for "+id, timeout, func() bool {
+	wait.Within(t, "the agent's look for "+id, timeout, func() bool {
 		return (s.root(t, host, "grep -qw "+id+" /run/pim-ssh/holes.json").Code == 0) == want
 	})
 }

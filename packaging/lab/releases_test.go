@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // twoReleases has one broker, db1 with Debian 12, and web1 with Debian 13 that is set up as Ubuntu is.
@@ -61,7 +62,7 @@ func (s *twoReleases) root(t *testing.T, host, line string) string {
 func (s *twoReleases) awaitSSH(t *testing.T, person, destination, line string) {
 	t.Helper()
 	var got labtest.Result
-	if !labtest.Poll(timeout, func() bool { got = s.ssh(t, person, destination, line); return got.Code == 0 }) {
+	if !wait.Poll(timeout, func() bool { got = s.ssh(t, person, destination, line); return got.Code == 0 }) {
 		got.Want(t, 0)
 	}
 }
@@ -180,7 +181,7 @@ func (s *twoReleases) directory(t *testing.T) {
 func (s *twoReleases) awaitGone(t *testing.T, words string) {
 	t.Helper()
 	for _, host := range bothHosts {
-		labtest.WaitFor(t, words+" gone from "+host, timeout,
+		wait.Within(t, words+" gone from "+host, timeout,
 			func() bool { return len(s.running(t, host, words)) == 0 })
 	}
 }
@@ -194,7 +195,7 @@ func (s *twoReleases) manyRuns(t *testing.T) {
 	if len(strings.Fields(got.Out)) != runs {
 		t.Fatalf("not all have run:\n%s%s", got.Out, got.Err)
 	}
-	labtest.WaitFor(t, "an approver to see all runs", timeout, func() bool {
+	wait.Within(t, "an approver to see all runs", timeout, func() bool {
 		shown := s.pim(t, "bob", "show", s.id).Want(t, 0).Out
 		return strings.Count(shown, "│ /usr/bin/sed -n") >= runs
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // An operator removes an enforcing host by mistake. With no broker running, custodians get back in by the command that
@@ -30,7 +31,7 @@ func TestBreakglassReachesARemovedHost(t *testing.T) {
 	want(warning, "in enforce mode")
 	want(warning, "pim-ssh breakglass open db1")
 	want(l.As(t, "alice", "pim-ssh", "request", "root@db1", "--why", "x", "--no-wait").Want(t, 4).Err, "removed by dave")
-	labtest.WaitFor(t, "db1 to learn of its removal", timeout, func() bool {
+	wait.Within(t, "db1 to learn of its removal", timeout, func() bool {
 		return strings.Contains(l.Journal(t, "db1", "pim-hostd"), "THIS HOST WAS REMOVED")
 	})
 	l.Kill(t, "b1")

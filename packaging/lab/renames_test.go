@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/packaging/lab/forger"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -60,7 +60,7 @@ func TestCreatedAccountFollowsItsUser(t *testing.T) {
 	a.wantJournalLine(t, 0, string(renamed.Stem().Grant()), "close its sessions")
 	awaitOverSSH(t, client, "sudo -n -u postgres true")
 	client.Close()
-	labtest.WaitFor(t, "zoe's session ends", timeout, func() bool { return strings.TrimSpace(a.run(t, "pgrep -u zoe")) == "" })
+	wait.Within(t, "zoe's session ends", timeout, func() bool { return strings.TrimSpace(a.run(t, "pgrep -u zoe")) == "" })
 	a.run(t, retryNow)
 	client = a.openSSH(t, "zoe.jones", renamedKey)
 	awaitOverSSH(t, client, "test -O notes && sudo -n -u postgres true")
@@ -100,7 +100,7 @@ func (a signInAttack) openSSH(t *testing.T, account string, key ssh.Signer) *ssh
 // awaitOverSSH waits until a command succeeds: sudo rules can appear a moment after the login works.
 func awaitOverSSH(t *testing.T, client *ssh.Client, command string) {
 	t.Helper()
-	labtest.WaitFor(t, command, timeout, func() bool {
+	wait.Within(t, command, timeout, func() bool {
 		session, err := client.NewSession()
 		return err == nil && session.Run(command) == nil
 	})

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // residues are what somebody who was root for a window may leave behind. Each is planted in the window and reported
@@ -79,17 +79,17 @@ var residues = []struct {
 func (s fullLab) residue(t *testing.T) {
 	// The machine must have been checked before the window: changes between the last check and the window would be
 	// reported too.
-	labtest.WaitFor(t, "a check since it enforces", time.Minute, func() bool {
+	wait.Within(t, "a check since it enforces", time.Minute, func() bool {
 		return s.Exec(t, "db1", "grep", "-q", `"enforcing":true`, "/var/lib/pim-ssh/host/surface/last").Code == 0
 	})
 	s.installTool(t, "1")
 	s.root(t, "db1", "touch /etc/cron.deny /etc/at.deny; pim-hostd enforce; useradd -m reports; systemctl restart pim-hostd")
-	labtest.WaitFor(t, "a check that has seen all that", time.Minute, func() bool {
+	wait.Within(t, "a check that has seen all that", time.Minute, func() bool {
 		return s.Exec(t, "db1", "sh", "-c", `cd /var/lib/pim-ssh/host/surface && grep -q passwd:reports "$(cut -d'"' -f4 last).print"`).Code == 0
 	})
 	quiet := s.grant(t, "alice", "db-admin@db1", "20m", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	labtest.WaitFor(t, "the first check in the window", time.Minute, func() bool { return s.watched(t, quiet) })
+	wait.Within(t, "the first check in the window", time.Minute, func() bool { return s.watched(t, quiet) })
 	s.ownWritesAndUpgrade(t)
 	s.pim(t, "alice", "return", quiet).Want(t, 0)
 	s.awaitResidueCheck(t, quiet)
@@ -97,7 +97,7 @@ func (s fullLab) residue(t *testing.T) {
 	loud := s.grant(t, "alice", "root@db1", "20m", "bob", "carol")
 	beside := s.grant(t, "erin", "db-admin@db1", "20m", "bob")
 	unused := s.grant(t, "frank", "root@db1", "20m", "bob", "carol")
-	labtest.WaitFor(t, "frank's grant to open", time.Minute, func() bool { return s.watched(t, unused) })
+	wait.Within(t, "frank's grant to open", time.Minute, func() bool { return s.watched(t, unused) })
 	s.awaitSuccess(t, "db1", "alice", "sudo -n true")
 	s.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
 	// some of it ends what runs under grants on this host, so the script leaves the grant's unit first
@@ -108,7 +108,7 @@ func (s fullLab) residue(t *testing.T) {
 	}
 	script.WriteString("touch /run/planted\n")
 	s.ExecAs(t, "db1", "alice", "sudo", "-n", "bash", "-c", script.String())
-	labtest.WaitFor(t, "all of it to be planted", time.Minute, func() bool {
+	wait.Within(t, "all of it to be planted", time.Minute, func() bool {
 		return s.Exec(t, "db1", "test", "-e", "/run/planted").Code == 0
 	})
 	s.pim(t, "alice", "return", loud).Want(t, 0)
@@ -136,7 +136,7 @@ func (s fullLab) residue(t *testing.T) {
 	}
 	s.pim(t, "frank", "return", unused).Want(t, 0)
 	var alerts string
-	labtest.WaitFor(t, "an alert about frank's grant", time.Minute, func() bool {
+	wait.Within(t, "an alert about frank's grant", time.Minute, func() bool {
 		alerts = s.pim(t, "frank", "alerts", "--all", "-o", "json").Out
 		return strings.Contains(alerts, "pim-ssh show "+unused)
 	})
@@ -147,7 +147,7 @@ func (s fullLab) residue(t *testing.T) {
 		t.Errorf("alice's alert does not begin with the sudo rule:\n%s", alerts)
 	}
 	t.Logf("\n%s\n%s", s.pim(t, "frank", "alerts").Out, s.pim(t, "frank", "show", unused).Out)
-	labtest.WaitFor(t, "audit list to show it", time.Minute, func() bool {
+	wait.Within(t, "audit list to show it", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out,
 			"found changes left behind: planted: /etc/sudoers.d/aa")
 	})
@@ -160,7 +160,7 @@ func (s fullLab) ownWritesAndUpgrade(t *testing.T) {
 	t.Helper()
 	s.root(t, "db1", "grep -q /etc/passwd:breakglass /var/lib/pim-ssh/host/own-writes.json") // of the first enforce
 	s.revise(t, "accounts: [postgres]", "accounts: [postgres, reports]", "eligible: [alice, bob]", "eligible: [alice, bob, frank]")
-	labtest.WaitFor(t, "db1 to enforce the revision", time.Minute, func() bool {
+	wait.Within(t, "db1 to enforce the revision", time.Minute, func() bool {
 		return s.Exec(t, "db1", "sh", "-c", "grep -qx reports /etc/at.deny && test -L /etc/systemd/system/user@$(id -u reports).service").Code == 0
 	})
 	s.installTool(t, "2")
@@ -180,7 +180,7 @@ func (s fullLab) installTool(t *testing.T, version string) {
 // awaitResidueCheck waits until the host has checked what a grant left behind.
 func (s fullLab) awaitResidueCheck(t *testing.T, grant string) {
 	t.Helper()
-	labtest.WaitFor(t, "the check after "+grant, time.Minute, func() bool { return !s.watched(t, grant) })
+	wait.Within(t, "the check after "+grant, time.Minute, func() bool { return !s.watched(t, grant) })
 }
 
 // watched reports whether db1 still has to check what a grant left behind.
@@ -197,7 +197,7 @@ func (s fullLab) standingPrivilege(t *testing.T) {
 	list := func(person string) string { return s.pim(t, person, "standing", "--host", "db1").Want(t, 0).Out }
 	s.pim(t, "alice", "standing", "--host", "db1").Refused(t)
 	var out string
-	labtest.WaitFor(t, "the list to change", time.Minute, func() bool {
+	wait.Within(t, "the list to change", time.Minute, func() bool {
 		out = list("frank")
 		return strings.Contains(out, "/var/tmp/sh")
 	})
@@ -214,7 +214,7 @@ func (s fullLab) standingPrivilege(t *testing.T) {
 	}
 	s.pim(t, "frank", "standing", "--check").Want(t, 1)
 	s.root(t, "db1", "sed -i /^toor/d /etc/passwd /etc/shadow; rm /var/tmp/sh; systemctl restart pim-hostd")
-	labtest.WaitFor(t, "the list to change back", time.Minute, func() bool {
+	wait.Within(t, "the list to change back", time.Minute, func() bool {
 		out = list("frank")
 		return !strings.Contains(out, "/var/tmp/sh") && !strings.Contains(out, "toor")
 	})

@@ -14,6 +14,7 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestRestore is what an operator does when the brokers' disks are gone, and what it means for open sessions. Each step
@@ -71,7 +72,7 @@ func (r *lostCluster) openSession(t *testing.T, marker string) {
 		"--no-wait", "--quiet").Want(t, 0).Out)
 	r.approve(t, id, "bob")
 	r.pim(t, "alice", "cert", grantOf(id)).Want(t, 0)
-	labtest.WaitFor(t, "db1 to hear of the grant", time.Minute, func() bool {
+	wait.Within(t, "db1 to hear of the grant", time.Minute, func() bool {
 		return r.As(t, "alice", "ssh", "postgres@db1", "true").Code == 0
 	})
 	r.shell = r.Begin(r.test, "alice", "ssh", "-tt", "postgres@db1", "echo in; exec sleep "+marker)
@@ -106,7 +107,7 @@ func (r *lostCluster) enterAtConsole(t *testing.T, entry string) {
 // review waits until frank could review an entry, which needs the reports of its start and of its end.
 func (r *lostCluster) review(t *testing.T, entry string) {
 	t.Helper()
-	labtest.WaitFor(t, "the review of "+entry, time.Minute, func() bool {
+	wait.Within(t, "the review of "+entry, time.Minute, func() bool {
 		return r.pim(t, "frank", "review", entry, "--why", "it was me").Code == 0
 	})
 }
@@ -140,7 +141,7 @@ func (r *lostCluster) enrolWeb1(t *testing.T, expires string) {
 
 func (r *lostCluster) awaitWeb1(t *testing.T) {
 	t.Helper()
-	labtest.WaitFor(t, "web1 among the hosts", time.Minute, func() bool {
+	wait.Within(t, "web1 among the hosts", time.Minute, func() bool {
 		return r.pim(t, "dave", "host", "show", "web1").Code == 0
 	})
 }
@@ -151,7 +152,7 @@ func (r *lostCluster) lifeGoesOn(t *testing.T) {
 	r.pim(t, "dave", "revoke", r.revoked).Want(t, 0)
 	r.enterAtConsole(t, "e-2@db1")
 	r.enrolWeb1(t, "24h")
-	labtest.WaitFor(t, "a report of web1 that the backup lacks", time.Minute, func() bool {
+	wait.Within(t, "a report of web1 that the backup lacks", time.Minute, func() bool {
 		list := r.pim(t, "frank", "audit", "list", "--host", "web1").Want(t, 0).Out
 		return strings.LastIndex(list, "HostReported") > strings.LastIndex(list, "HostEnrolled") &&
 			strings.Count(list, "HostEnrolled") == 2
@@ -180,7 +181,7 @@ func (r *lostCluster) signed(t *testing.T) {
 	var seen []byte
 	// it verifies a longer record once a minute, and when it starts
 	r.Exec(t, "db1", "systemctl", "restart", "pim-hostd").Want(t, 0)
-	labtest.WaitFor(t, "db1 to have seen more than the backup", 2*time.Minute, func() bool {
+	wait.Within(t, "db1 to have seen more than the backup", 2*time.Minute, func() bool {
 		seen = read(t, filepath.Join(r.Tree(t, "db1"), "var/lib/pim-ssh/host/checkpoint"))
 		size, err := strconv.Atoi(strings.Split(string(seen), "\n")[1])
 		return err == nil && size > r.events
@@ -230,11 +231,11 @@ func (r *lostCluster) restoreAll(t *testing.T, file string) {
 // awaitSessionEnd waits until alice's session on db1 has ended.
 func (r *lostCluster) awaitSessionEnd(t *testing.T, marker string, from time.Time) {
 	t.Helper()
-	labtest.WaitFor(t, "the end of what runs on db1", time.Minute, func() bool {
+	wait.Within(t, "the end of what runs on db1", time.Minute, func() bool {
 		return len(r.running(t, "db1", "sleep "+marker)) == 0
 	})
 	t.Logf("alice's session was gone %v after the brokers were started", time.Since(from).Round(time.Millisecond))
-	labtest.WaitFor(t, "db1 says why", time.Minute, func() bool {
+	wait.Within(t, "db1 says why", time.Minute, func() bool {
 		return strings.Contains(r.Journal(t, "db1", "pim-hostd"), "THE BROKERS WERE RESTORED")
 	})
 	if r.As(t, "alice", "ssh", "postgres@db1", "true").Code == 0 {
@@ -293,7 +294,7 @@ func (r *lostCluster) oldDisk(t *testing.T) {
 	r.Exec(t, "b3", "pim-brokerd", "quarantine").Want(t, 0)
 	r.Exec(t, "b3", "sh", "-c", "cd "+r.oldDiskCopy+" && cp -a disk raft.db events* snapshots /var/lib/pim-ssh/broker/").Want(t, 0)
 	r.Exec(t, "b3", "systemctl", "start", "pim-brokerd").Want(t, 0)
-	labtest.WaitFor(t, "b3 to log why nobody answers it", time.Minute, func() bool {
+	wait.Within(t, "b3 to log why nobody answers it", time.Minute, func() bool {
 		return strings.Contains(r.Journal(t, "b3", "pim-brokerd"),
 			"pim-brokerd quarantine, then pim-brokerd restore FILE")
 	})

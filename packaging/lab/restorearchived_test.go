@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // db1 is off from before the archived period until after the restore. web1 runs all the time.
@@ -25,13 +26,13 @@ func TestHostsGoOnAfterARestoreBesideAnArchive(t *testing.T) {
 	r := &lostCluster{fullLab: fullLab{labtest.Up(t, "--policy", file, "--brokers", "3")}, test: t}
 	r.makeBackupKey(t)
 	r.Exec(t, "desk", "install", "-d", "-o", "dave", "-g", "frank", "-m", "2750", "/srv/archive", "/home/dave/backups").Want(t, 0)
-	labtest.WaitFor(t, "db1 to have seen a checkpoint", time.Minute, func() bool {
+	wait.Within(t, "db1 to have seen a checkpoint", time.Minute, func() bool {
 		return r.Exec(t, "db1", "test", "-s", "/var/lib/pim-ssh/host/checkpoint").Code == 0
 	})
 	r.Kill(t, "db1")
 
 	r.archiveOneBundle(t)
-	labtest.WaitFor(t, "a backup that begins with the carryover", time.Minute, func() bool {
+	wait.Within(t, "a backup that begins with the carryover", time.Minute, func() bool {
 		return strings.Contains(r.pim(t, "dave", "cluster", "backup", "backups", "--to", r.public).Err, "are only in the archive")
 	})
 	r.sign(t, 0, "/home/dave/backups", "/home/dave/epoch")
@@ -66,10 +67,10 @@ func (r *lostCluster) archiveOneBundle(t *testing.T) {
 		withdrawn := d.Sign(statement.End{Head: d.Head(statement.KindEnd, "alice"), How: statement.Withdraw,
 			Request: string(broker.StemOf(asked.Hash()).Request())}, "alice")
 		for _, p := range []statement.Proof{asked, withdrawn} {
-			labtest.WaitFor(t, "a statement to be taken", time.Minute, func() bool { return r.post(t, p) < http.StatusMultipleChoices })
+			wait.Within(t, "a statement to be taken", time.Minute, func() bool { return r.post(t, p) < http.StatusMultipleChoices })
 		}
 	}
-	labtest.WaitFor(t, "the bundle to be old enough", time.Minute, func() bool {
+	wait.Within(t, "the bundle to be old enough", time.Minute, func() bool {
 		return strings.Contains(r.pim(t, "dave", "audit", "archive", "--drop").Want(t, 0).Err, "brokers may now drop the first 256")
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // Each way to end a grant before its window ends also ends what runs under it, on all of its hosts, and nothing else.
@@ -29,7 +30,7 @@ func TestRevoke(t *testing.T) {
 func (s fullLab) keyBlocked(t *testing.T) {
 	s.ssh(t, "mallory", "db1", "true").Want(t, 0)
 	s.pim(t, "dave", "key", "block", "mallory", "--why", "stolen").Want(t, 0)
-	labtest.WaitFor(t, "db1 to refuse the key", time.Minute,
+	wait.Within(t, "db1 to refuse the key", time.Minute,
 		func() bool { return s.ssh(t, "mallory", "db1", "true").Code == 255 })
 	s.ssh(t, "erin", "db1", "true").Want(t, 0)
 }
@@ -76,7 +77,7 @@ func (s fullLab) openEscapes(t testing.TB) (grant string) {
 func (s fullLab) awaitEscapesGone(t testing.TB) {
 	t.Helper()
 	for _, shape := range revocationEscapes {
-		labtest.WaitFor(t, shape.name+" gone", time.Minute, func() bool {
+		wait.Within(t, shape.name+" gone", time.Minute, func() bool {
 			return len(s.running(t, "db1", shape.seen)) == 0
 		})
 	}
@@ -133,7 +134,7 @@ func (s fullLab) revokeWhileCutOff(t *testing.T) {
 		}
 	}
 	s.Heal(t, "web1")
-	labtest.WaitFor(t, "web1's report", time.Minute, func() bool {
+	wait.Within(t, "web1's report", time.Minute, func() bool {
 		shown, _ := s.showJSON(t, "frank", id)["ended_on"].([]any)
 		return len(shown) == 2
 	})
@@ -151,7 +152,7 @@ func (s fullLab) endedByPolicy(t *testing.T) {
 		t.Errorf("the change in words:\n%s", output)
 	}
 	s.pim(t, "dave", "policy", "apply", "chain2").Want(t, 0)
-	labtest.WaitFor(t, "her session gone", time.Minute, func() bool {
+	wait.Within(t, "her session gone", time.Minute, func() bool {
 		return len(s.running(t, "db1", "sleep 7941")) == 0
 	})
 	if o := s.showJSON(t, "frank", id); o["phase"] != "revoked" || o["ended_by"] != "" {

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // runbooks is a deployment like that of deploy/production.md, to which everything in the operators' guides happens.
@@ -120,7 +121,7 @@ func (r *runbooks) reportGaps(t *testing.T) (gaps []verdict.Reason) {
 func (r *runbooks) awaitReport(t *testing.T, wasLost func(verdict.Reason) bool) {
 	t.Helper()
 	var gaps []verdict.Reason
-	labtest.Poll(time.Minute, func() bool {
+	wait.Poll(time.Minute, func() bool {
 		gaps = slices.DeleteFunc(r.reportGaps(t), wasLost)
 		return len(gaps) == 0
 	})
@@ -206,7 +207,7 @@ func (r *runbooks) reinstall(t *testing.T, machines ...string) {
 func (r *runbooks) expired(t *testing.T, follow func()) {
 	r.typeAs(t, "dave", "pim-ssh policy renew --expires 20s")
 	r.typeAs(t, "carol", "pim-ssh policy approve")
-	labtest.WaitFor(t, "the policy to expire", time.Minute, func() bool {
+	wait.Within(t, "the policy to expire", time.Minute, func() bool {
 		return strings.Contains(r.pim(t, "dave", "doctor").Out, "Policy: it expired")
 	})
 	r.awaitRefusal(t, "alice")
@@ -269,7 +270,7 @@ func (r *runbooks) newCA(t *testing.T, follow func()) {
 	old := ca()
 	r.edit = r.pastePrinted
 	follow()
-	labtest.WaitFor(t, "db1 to trust the new key in place of the old", time.Minute, func() bool {
+	wait.Within(t, "db1 to trust the new key in place of the old", time.Minute, func() bool {
 		trusted := r.Exec(t, "db1", "sh", "-c", `grep -v '^#' $(sshd -T -C user=postgres | sed -n 's/^trustedusercakeys //p')`).Out
 		return strings.Contains(trusted, ca()) && !strings.Contains(trusted, old)
 	})
@@ -301,7 +302,7 @@ func (r *runbooks) replaceBroker(t *testing.T, follow func()) {
 	follow()
 	clear(r.after)
 	r.Kill(t, "b1") // now nothing is decided without b3
-	labtest.WaitFor(t, "b2 and b3 to decide", time.Minute, func() bool {
+	wait.Within(t, "b2 and b3 to decide", time.Minute, func() bool {
 		return r.pim(t, "gwen", "request", "db-admin@db1", "--why", "without b1", "--no-wait").Code == 0
 	})
 	r.Start(t, "b1")
@@ -326,7 +327,7 @@ func (r *runbooks) compromisedBroker(t *testing.T, follow func()) {
 	if status := r.typeAs(t, "dave", "pim-ssh cluster status"); strings.Contains(status, "destination") {
 		t.Error("the new broker has other destinations")
 	}
-	labtest.WaitFor(t, "three verified audit logs", time.Minute, func() bool {
+	wait.Within(t, "three verified audit logs", time.Minute, func() bool {
 		return strings.Count(r.run(t, guideCommand{prompt: "frank$", line: "pim-ssh audit verify"}).Out, ": verified: ") == 3
 	})
 }

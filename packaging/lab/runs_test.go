@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest/soak"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // Every sudo run under a grant is moved to the grant's unit before sudoers decides, a listing and a refused command
@@ -36,19 +36,19 @@ func TestSudoRunsArePlacedAndReported(t *testing.T) {
 		return s.root(t, host, "ls /run/pim-ssh/sessions; ls -d /sys/fs/cgroup/system.slice/"+stem.Unit()+
 			"/s-* | tail -n +5").Out
 	}
-	labtest.WaitFor(t, "nothing left of runs that did not start", timeout, func() bool { return left() == "" })
+	wait.Within(t, "nothing left of runs that did not start", timeout, func() bool { return left() == "" })
 	if reports("opened")+reports("closed") != 0 {
 		t.Errorf("%d openings and %d closings reported of runs that did not start", reports("opened"),
 			reports("closed"))
 	}
 	s.ExecAs(t, host, "alice", "sudo", "-n", "-b", "-u", "postgres", "sleep", "7972").Want(t, 0)
-	labtest.WaitFor(t, "the background run reported", timeout, func() bool { return reports("opened") == 1 })
+	wait.Within(t, "the background run reported", timeout, func() bool { return reports("opened") == 1 })
 	if in := s.processesMatching(t, host, "sleep 7972$"); reports("closed") != 0 || !strings.Contains(in, stem.Unit()) {
 		t.Errorf("closed %d times, lives as %s", reports("closed"), in)
 	}
 	s.root(t, host, "pkill -f '^sleep 7972$'").Want(t, 0)
-	labtest.WaitFor(t, "its end reported", timeout, func() bool { return reports("closed") == 1 })
-	labtest.WaitFor(t, "nothing left of it", timeout, func() bool { return left() == "" })
+	wait.Within(t, "its end reported", timeout, func() bool { return reports("closed") == 1 })
+	wait.Within(t, "nothing left of it", timeout, func() bool { return left() == "" })
 
 	for _, scope := range []string{"!/usr/bin/cat", "!ALL", ":alice", ">postgres", "@ALL", ""} {
 		s.Put(t, host, "/etc/sudoers.d/aa", 0o440,

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // selinuxHost is db1 under Debian's kernel and policy. Its package has loaded our module.
@@ -101,7 +102,7 @@ func (s *selinuxHost) denials(t *testing.T) string {
 func eventually(t *testing.T, want string, run func() labtest.Result) {
 	t.Helper()
 	var got labtest.Result
-	if !labtest.Poll(emulated, func() bool {
+	if !wait.Poll(emulated, func() bool {
 		got = run()
 		return regexp.MustCompile(want).MatchString(got.Out)
 	}) {

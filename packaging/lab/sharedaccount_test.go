@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // alice and erin work in one account at the same time, each under her own grant.
@@ -62,12 +63,12 @@ func (s fullLab) jobsEndWithTheirWindows(t *testing.T) {
 		t.Errorf("sudo in the login says %q, want %q", got.Err, want)
 	}
 	s.pim(t, "alice", "return", grants["alice"]).Want(t, 0)
-	labtest.WaitFor(t, "alice's jobs end", timeout, func() bool { return running("alice") == 0 })
+	wait.Within(t, "alice's jobs end", timeout, func() bool { return running("alice") == 0 })
 	if got := running("erin"); got != len(detachedJobs) {
 		t.Errorf("%d of erin's %d jobs outlive alice's window", got, len(detachedJobs))
 	}
 	s.pim(t, "erin", "return", grants["erin"]).Want(t, 0)
-	labtest.WaitFor(t, "erin's jobs end, and nothing is left", timeout, func() bool {
+	wait.Within(t, "erin's jobs end, and nothing is left", timeout, func() bool {
 		return running("erin") == 0 && s.Exec(t, "db1", "ls", "/run/pim-ssh/sockets").Want(t, 0).Out == ""
 	})
 }
@@ -78,14 +79,14 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 	look := s.grant(t, "erin", "web-look@web1", "1h") // her ssh-agent offers this grant first
 	for person, job := range map[string]string{"alice": "/usr/bin/sleep 7951", "erin": "/usr/bin/sleep 7952"} {
 		grants[person] = s.grant(t, person, "web-deploy@web1", "10m")
-		labtest.WaitFor(t, person+" is root from deploy", timeout, func() bool {
+		wait.Within(t, person+" is root from deploy", timeout, func() bool {
 			return s.ssh(t, person, "deploy@web1", sudo).Out == "root\n"
 		})
 		s.Begin(t, person, sshLine("deploy@web1", "sudo -n "+job)...)
 		s.awaitRunning(t, "web1", job)
 	}
 	s.grant(t, "bob", "web-look@web1", "10m")
-	labtest.WaitFor(t, "bob logs in", timeout, func() bool { return s.ssh(t, "bob", "deploy@web1", "true").Code == 0 })
+	wait.Within(t, "bob logs in", timeout, func() bool { return s.ssh(t, "bob", "deploy@web1", "true").Code == 0 })
 	const notInALogin = "sudo from the shared account deploy works only in a session of a user whose grant allows it"
 	// A service with cgroups of its own can give them the names of alice's login.
 	session := s.Exec(t, "web1", "sh", "-c",
@@ -109,7 +110,7 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 		}
 	}
 	s.pim(t, "alice", "return", grants["alice"]).Want(t, 0)
-	labtest.WaitFor(t, "alice's run ends", timeout, func() bool {
+	wait.Within(t, "alice's run ends", timeout, func() bool {
 		return len(s.running(t, "web1", "/usr/bin/sleep 7951")) == 0
 	})
 	if len(s.running(t, "web1", "/usr/bin/sleep 7952")) == 0 {
@@ -119,7 +120,7 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 	if got := s.ssh(t, "erin", "deploy@web1", "cat /proc/self/cgroup").Want(t, 0).Out; !strings.Contains(got, look) {
 		t.Errorf("erin does not log in under her grant without sudo:\n%s", got)
 	}
-	labtest.WaitFor(t, "the record has erin's run under her grant", timeout, func() bool {
+	wait.Within(t, "the record has erin's run under her grant", timeout, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "show", grants["erin"]).Out, "sleep 7952")
 	})
 	if got := s.pim(t, "frank", "audit", "show", grants["erin"]).Out; strings.Contains(got, "sleep 7951") {

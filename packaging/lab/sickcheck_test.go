@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // sickRoles need no approval. Each user has one grant on a host, so that no grant covers for another.
@@ -194,7 +195,7 @@ func (h sickHost) tryGrants(t *testing.T, required map[string]bool) tries {
 		var repair sync.WaitGroup
 		defer repair.Wait()
 		repair.Go(func() {
-			<-time.After(2 * time.Second)
+			time.Sleep(2 * time.Second)
 			h.Repair(t, h.host)
 		})
 	}
@@ -233,7 +234,7 @@ func (h sickHost) retried(check func() try) func() try {
 		return check
 	}
 	return func() (got try) {
-		labtest.Poll(2*mustPassIn, func() bool { got = check(); return got.ok })
+		wait.Poll(2*mustPassIn, func() bool { got = check(); return got.ok })
 		return got
 	}
 }
@@ -308,7 +309,7 @@ func (h sickHost) login(t *testing.T, person string, limit time.Duration, ssh []
 
 // awaitLogin tries until the host has opened a grant.
 func (h sickHost) awaitLogin(t *testing.T, g heldGrant, limit time.Duration) (got try) {
-	labtest.Poll(limit, func() bool { got = h.login(t, g.Person, limit, g.ssh()); return got.ok })
+	wait.Poll(limit, func() bool { got = h.login(t, g.Person, limit, g.ssh()); return got.ok })
 	return got
 }
 
@@ -316,7 +317,7 @@ func (h sickHost) awaitLogin(t *testing.T, g heldGrant, limit time.Duration) (go
 func (h sickHost) openShell(t *testing.T, person, machine string) *labtest.Session {
 	shell := h.BeginLab(t, slices.Concat([]string{"as", person, "--"}, plainKey(machine),
 		[]string{"echo open; while read _; do sudo -n id; echo done $?; done"})...)
-	labtest.Poll(timeout, func() bool { return strings.Contains(shell.Output(), "open\n") || shell.Ended() })
+	wait.Poll(timeout, func() bool { return strings.Contains(shell.Output(), "open\n") || shell.Ended() })
 	return shell
 }
 
@@ -327,7 +328,7 @@ func sudoIn(t *testing.T, shell *labtest.Session, limit time.Duration) try {
 		return try{said: "the shell has ended: " + shell.Output()}
 	}
 	shell.Type(t, "")
-	labtest.Poll(limit, func() bool { return strings.Contains(shell.Output()[before:], "done ") || shell.Ended() })
+	wait.Poll(limit, func() bool { return strings.Contains(shell.Output()[before:], "done ") || shell.Ended() })
 	said := shell.Output()[before:]
 	return try{strings.Contains(said, "uid=0") && strings.Contains(said, "done 0"), strings.Join(strings.Fields(said), " ")}
 }
@@ -339,7 +340,7 @@ func (h sickHost) revoke(t *testing.T, g heldGrant, limit time.Duration) try {
 		return try{said: "there is no session to end"}
 	}
 	h.pim(t, "dave", "revoke", g.ID, "--no-wait").Want(t, 0)
-	if !labtest.Poll(limit, ended) {
+	if !wait.Poll(limit, ended) {
 		return try{said: "the session goes on"}
 	}
 	if h.login(t, g.Person, mayPassIn, g.ssh()).ok {
@@ -352,7 +353,7 @@ func (h sickHost) revoke(t *testing.T, g heldGrant, limit time.Duration) try {
 func (h sickHost) checkHostList(t *testing.T, grantsWork bool) {
 	var shown listedHost
 	var said string
-	if !labtest.Poll(time.Minute+mustPassIn, func() bool { // the agent tests the name service once a minute
+	if !wait.Poll(time.Minute+mustPassIn, func() bool { // the agent tests the name service once a minute
 		shown = (&hostLab{Lab: h.Lab}).shown(t, "dave", h.host)
 		said = h.pim(t, "dave", "host", "show", h.host, "-o", "json").Out
 		ready := shown.Ready != nil && *shown.Ready
@@ -390,7 +391,7 @@ func (h sickHost) awaitExpiry(t *testing.T, opensWhileSick bool) {
 		if time.Until(g.Until) < time.Second {
 			continue
 		}
-		if !labtest.Poll(time.Until(g.Until.Add(sickEndsBy)), func() bool { return alive() == 0 }) {
+		if !wait.Poll(time.Until(g.Until.Add(sickEndsBy)), func() bool { return alive() == 0 }) {
 			t.Errorf("expiry: %d processes are alive %v after the end", alive(), sickEndsBy)
 		}
 		return
@@ -405,13 +406,13 @@ func (h sickHost) startSessions(t *testing.T, g heldGrant) bool {
 	}
 	h.BeginLab(t, slices.Concat([]string{"as", g.Person, "--"}, g.ssh(), []string{stubborn + "exec sleep 7801"})...)
 	h.BeginLab(t, "exec", h.host, "--as", g.Person, "--", "sudo", "-n", "sh", "-c", stubborn+"exec sleep 7801")
-	return labtest.Poll(time.Until(g.Until), func() bool { return len(h.running(t, h.host, "sleep 7801")) == 2 })
+	return wait.Poll(time.Until(g.Until), func() bool { return len(h.running(t, h.host, "sleep 7801")) == 2 })
 }
 
 // logJournal logs what the sick host said, each line once.
 func (h sickHost) logJournal(t *testing.T) {
 	got := h.BeginLab(t, "exec", h.host, "--", "sh", "-c",
 		"journalctl -q -b -o cat -p notice | grep -v 'Failed to nuke' | awk '!seen[$0]++' | tail -n 40")
-	labtest.Poll(mayPassIn, got.Ended)
+	wait.Poll(mayPassIn, got.Ended)
 	t.Logf("the end of the journal: %.3000q", got.Output()) // one line, so that the failure stays among the last ones
 }

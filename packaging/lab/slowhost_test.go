@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // The agent and its uplink start without a writable /tmp or /var/tmp, and logins and sudo wait while the agent is paused.
@@ -19,12 +19,12 @@ func TestGrantsWorkWithAReadOnlyTmpAndAPausedAgent(t *testing.T) {
 	s.awaitGrant(t, host, s.addDossier(t, host, d))
 	s.root(t, host, "mount -t tmpfs -o ro tmpfs /tmp && mount -t tmpfs -o ro tmpfs /var/tmp && "+
 		"systemctl restart pim-hostd pim-uplink").Want(t, 0)
-	labtest.WaitFor(t, "the uplink", timeout, func() bool { return s.root(t, host, "pgrep -x pim-uplink").Code == 0 })
+	wait.Within(t, "the uplink", timeout, func() bool { return s.root(t, host, "pgrep -x pim-uplink").Code == 0 })
 	login := slices.Concat([]string{"ssh"}, s.putKey(t, "desk", "k-"+host, key, s.deployment.Certificate(d, key, nil)),
 		[]string{"postgres@" + host, "true"})
 	for _, command := range [][]string{login, {"ssh", "alice@" + host, "sudo -n -u postgres true"}} {
 		// A pause while the new agent sets up the grant would use up the time that it gives systemd.
-		labtest.WaitFor(t, "the grant to work", timeout, func() bool { return s.As(t, "alice", command...).Code == 0 })
+		wait.Within(t, "the grant to work", timeout, func() bool { return s.As(t, "alice", command...).Code == 0 })
 		s.root(t, host, "systemctl kill -s STOP pim-hostd && "+
 			"systemd-run -q sh -c 'sleep 6; systemctl kill -s CONT pim-hostd'").Want(t, 0)
 		s.As(t, "alice", command...).Want(t, 0)

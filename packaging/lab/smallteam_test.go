@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const smallTeam = "deploy/small-team.md"
@@ -102,7 +102,7 @@ func (s team) work(t *testing.T, follow func()) {
 	s.useRole(t, "frank", "emergency", "db1")
 	s.grant(t, "alice", "root@db1", "10m", "carol")
 	s.ssh(t, "alice", "root@db1", "true").Want(t, 0)
-	labtest.WaitFor(t, "the mentions", time.Minute, func() bool {
+	wait.Within(t, "the mentions", time.Minute, func() bool {
 		sent := s.sh(t, "db1", "cat /run/chat")
 		return regexp.MustCompile(`(?s)alice requests root[^}]*<@U012AB3CD>.*for alice is granted[^}]*<@U024BE7LH>`).MatchString(sent)
 	})
@@ -110,10 +110,10 @@ func (s team) work(t *testing.T, follow func()) {
 
 func (s team) useRole(t *testing.T, user, role, host string) {
 	t.Helper()
-	labtest.WaitFor(t, user+"'s grant", time.Minute, func() bool { // brokers refuse requests from the second of a restore
+	wait.Within(t, user+"'s grant", time.Minute, func() bool { // brokers refuse requests from the second of a restore
 		return s.pim(t, user, "request", role+"@"+host, "--why", "trying the role").Code == 0
 	})
-	labtest.WaitFor(t, user+"'s login", 2*time.Minute, func() bool { return s.ssh(t, user, "root@"+host, "true").Code == 0 })
+	wait.Within(t, user+"'s login", 2*time.Minute, func() bool { return s.ssh(t, user, "root@"+host, "true").Code == 0 })
 }
 
 func (s team) loseLaptop(t *testing.T, follow func()) {
@@ -133,7 +133,7 @@ func (s team) loseLaptop(t *testing.T, follow func()) {
 	s.As(t, "dave", "ssh-keygen", "-p", "-P", typedPassphrase, "-N", "", "-f", ".ssh/id_ed25519").Want(t, 0)
 	s.pim(t, "alice", "status").Want(t, 0)
 	again := "cd /media/usb; " + regexp.MustCompile(`pim-ssh login .*`).FindString(note)
-	labtest.WaitFor(t, "the end of the delay", time.Minute, func() bool {
+	wait.Within(t, "the end of the delay", time.Minute, func() bool {
 		return strings.Contains(s.As(t, "dave", "sh", "-c", again).Want(t, 0).Err, "you are logged in as dave")
 	})
 	s.pim(t, "dave", "policy", "edit", "roles.root.longest=2h", "--yes").Want(t, 0)

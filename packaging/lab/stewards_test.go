@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // dave, the only steward, is lost three times, and each time two custodians sign a policy in his place. He returns
@@ -148,7 +148,7 @@ func (s fullLab) custodians(t testing.TB, file string, names ...string) {
 
 func (s fullLab) awaitJournal(t testing.TB, machine, unit, words string) {
 	t.Helper()
-	labtest.WaitFor(t, machine+" says "+words, time.Minute, func() bool {
+	wait.Within(t, machine+" says "+words, time.Minute, func() bool {
 		return strings.Contains(s.Journal(t, machine, unit), words)
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // A sudo rule from before gives nothing on an enforcing host, with and without a live grant, with the agent alive or
@@ -136,7 +136,7 @@ func TestRevocationEndsOnlyItsSessions(t *testing.T) {
 	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sleep", "7805")
 	s.awaitSleep(t, host, "7805")
 	s.addDossier(t, host, other)
-	labtest.WaitFor(t, "the other grant", timeout, func() bool { // beside an open grant, sudo does not wait for it
+	wait.Within(t, "the other grant", timeout, func() bool { // beside an open grant, sudo does not wait for it
 		return strings.Contains(s.Journal(t, host, "pim-hostd"), `grant open" grant=`+string(other.Stem().Grant()))
 	})
 	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "--user=postgres", "sleep", "7804")
@@ -153,7 +153,7 @@ func TestRevocationEndsOnlyItsSessions(t *testing.T) {
 	s.awaitSleep(t, host, "7804")
 	s.revoke(t, host, other) // the session lives in the first grant's unit, but it belongs to the other one too
 	s.awaitNoProcess(t, host, " sleep 780[46]$")
-	labtest.WaitFor(t, "the first grant, which the new agent opens again", timeout, func() bool {
+	wait.Within(t, "the first grant, which the new agent opens again", timeout, func() bool {
 		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Code == 0
 	})
 	s.ExecAs(t, host, "alice", "sudo", "-n", "id").Refused(t)
@@ -183,11 +183,11 @@ func TestThreatSudoThatWaitsForALaterGrant(t *testing.T) {
 	root := s.deployment.Dossier("alice", "root", hostName(host), 600, newKey(t), "bob", "carol")
 	s.awaitGrant(t, host, s.addDossier(t, host, root))
 	waiting := s.BeginLab(t, "exec", host, "--", "perl", "-e", stoppedSudo)
-	labtest.WaitFor(t, "her sudo stopped", timeout, func() bool {
+	wait.Within(t, "her sudo stopped", timeout, func() bool {
 		return s.root(t, host, "test -e /tmp/stopped").Code == 0
 	})
 	s.revoke(t, host, root)
-	labtest.WaitFor(t, "root's rule gone", timeout, func() bool {
+	wait.Within(t, "root's rule gone", timeout, func() bool {
 		return s.ExecAs(t, host, "alice", "sudo", "-n", "id").Code == 1
 	})
 	s.awaitGrant(t, host, s.addDossier(t, host,

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // twoSudos has hosts with classic sudo and sudo-rs: db1 with the newest and update-alternatives, as Ubuntu has them, and
@@ -183,7 +184,7 @@ func (s twoSudos) oldest(t *testing.T) {
 	s.awaitCommand(t, host, `setsid -f sh -c "exec sleep 7512 >/dev/null 2>&1"`)
 	s.awaitRunning(t, host, "sleep 7512")
 	s.pim(t, "alice", "return", id).Want(t, 0)
-	labtest.WaitFor(t, "the end of the run", timeout, func() bool { return len(s.running(t, host, "sleep 7512")) == 0 })
+	wait.Within(t, "the end of the run", timeout, func() bool { return len(s.running(t, host, "sleep 7512")) == 0 })
 	s.wantClosed(t, host)
 
 	// It would give the first rule to the account backup, and compare the star as a letter.

@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 var brokers = []string{"b1", "b2", "b3"}
@@ -42,7 +43,7 @@ func TestThreeBrokers(t *testing.T) {
 func (s fullLab) leader(t testing.TB) string {
 	t.Helper()
 	var leader string
-	labtest.WaitFor(t, "a leader", time.Minute, func() bool {
+	wait.Within(t, "a leader", time.Minute, func() bool {
 		for _, b := range brokers { // a machine that is off does not answer
 			if s.leads(t, b) {
 				leader = b
@@ -82,7 +83,7 @@ func (s fullLab) awaitBrokers(t testing.TB, which ...string) (leader string) {
 		which = brokers
 	}
 	for _, b := range which {
-		labtest.WaitFor(t, b+" runs", time.Minute, func() bool {
+		wait.Within(t, b+" runs", time.Minute, func() bool {
 			return s.Exec(t, b, "sh", "-c",
 				"systemctl is-active -q pim-brokerd && systemctl reset-failed pim-brokerd").Code == 0
 		})
@@ -147,7 +148,7 @@ func (s fullLab) killDuringRequests(t *testing.T) {
 	slices.Sort(took)
 	t.Logf("%d commands, %d of them under way when a broker was killed: median %v, longest %v", asked, inside,
 		took[asked/2].Round(time.Millisecond), took[asked-1].Round(time.Millisecond))
-	labtest.WaitFor(t, "the last grant on the leader's disk", time.Minute, func() bool {
+	wait.Within(t, "the last grant on the leader's disk", time.Minute, func() bool {
 		_, grants := count()
 		return grants >= asked
 	})
@@ -158,7 +159,7 @@ func (s fullLab) killDuringRequests(t *testing.T) {
 
 func killAfter(t *testing.T, pids []int, pause time.Duration) {
 	t.Helper()
-	<-time.After(pause)
+	time.Sleep(pause)
 	kill9(t, pids)
 }
 
@@ -186,9 +187,9 @@ func (s fullLab) partitionedLeader(t *testing.T) {
 	}
 	received := func() string { return string(read(t, filepath.Join(s.Tree(t, "db1"), "var/lib/pim-ssh/host/heard"))) }
 	// A beat that was confirmed before the cut may still be on its way.
-	labtest.WaitFor(t, "the leader to step down", time.Minute, func() bool { return !s.leads(t, leader) })
+	wait.Within(t, "the leader to step down", time.Minute, func() bool { return !s.leads(t, leader) })
 	last := received()
-	if labtest.Poll(2*beatEvery, func() bool { return received() != last }) {
+	if wait.Poll(2*beatEvery, func() bool { return received() != last }) {
 		t.Error("db1 counted a leader without a majority as contact")
 	}
 	for _, s := range asking {
@@ -200,9 +201,9 @@ func (s fullLab) partitionedLeader(t *testing.T) {
 	for _, b := range theOthers(leader) {
 		s.Heal(t, b)
 	}
-	labtest.WaitFor(t, "an answer", time.Minute, func() bool { return s.pim(t, "alice", "whoami").Code == 0 })
+	wait.Within(t, "an answer", time.Minute, func() bool { return s.pim(t, "alice", "whoami").Code == 0 })
 	t.Logf("answers again %v after the network was whole", time.Since(healed).Round(time.Millisecond))
-	labtest.WaitFor(t, "contact on db1", time.Minute, func() bool { return received() != last })
+	wait.Within(t, "contact on db1", time.Minute, func() bool { return received() != last })
 }
 
 // powerLoss switches off the machine of the broker that everybody's pim-ssh asks first: nothing there refuses a
@@ -215,7 +216,7 @@ func (s fullLab) powerLoss(t *testing.T) {
 	s.KillMachine(t, "b1")
 	s.pim(t, "dave", "revoke", id, "--no-wait").Want(t, 0)
 	revoked := time.Now()
-	labtest.WaitFor(t, "the end of what runs", time.Minute, func() bool {
+	wait.Within(t, "the end of what runs", time.Minute, func() bool {
 		return len(s.running(t, "db1", "sleep 7777")) == 0
 	})
 	t.Logf("gone %v after the revocation was acknowledged, with the power of b1 just gone",

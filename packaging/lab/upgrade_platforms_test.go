@@ -14,6 +14,7 @@ import (
 
 	brokerevent "pim-ssh/broker/event"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const (
@@ -133,7 +134,7 @@ func (u *productionUpgrade) awaitOutput(t *testing.T, command string, words ...s
 		return !slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(strings.Fields(line), word) })
 	}
 	var got labtest.Result
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		got = u.As(t, "dave", "sh", "-c", command)
 		return got.Code == 0 && slices.ContainsFunc(strings.Split(got.Out, "\n"), hasWords)
 	}) {
@@ -149,7 +150,7 @@ func (u *productionUpgrade) awaitBroker(t *testing.T, broker, version string) {
 func (u *productionUpgrade) awaitLogin(t *testing.T, user, destination string) {
 	t.Helper()
 	var got labtest.Result
-	labtest.Poll(timeout, func() bool {
+	wait.Poll(timeout, func() bool {
 		got = u.ssh(t, user, destination, "true")
 		return got.Code == 0
 	})
@@ -161,7 +162,7 @@ func (u *productionUpgrade) wantMissing(t *testing.T, client string, want ...str
 	t.Helper()
 	const checks = 12
 	var said string
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		said = u.As(t, "dave", client, "doctor", "--json").Want(t, 0).Out
 		var missing []string
 		for line := range strings.Lines(said) {
@@ -308,7 +309,7 @@ func (u *productionUpgrade) switchRules(t *testing.T) {
 	u.wantAllThreeUnchanged(t)
 	for user, command := range readers {
 		var got labtest.Result
-		labtest.Poll(timeout, func() bool { // the audit log is published a moment later
+		wait.Poll(timeout, func() bool { // the audit log is published a moment later
 			got = u.As(t, user, "sh", "-c", command)
 			return got.Code != 0
 		})
@@ -319,7 +320,7 @@ func (u *productionUpgrade) switchRules(t *testing.T) {
 
 // awaitRevision checks that the upgrade has neither shortened the delay nor lost the revision, on hosts of both releases.
 func (u *productionUpgrade) awaitRevision(t *testing.T) {
-	labtest.WaitFor(t, "the revision to take effect", max(0, time.Until(u.earliestEffect))+timeout, func() bool {
+	wait.Within(t, "the revision to take effect", max(0, time.Until(u.earliestEffect))+timeout, func() bool {
 		return u.pim(t, "dave", "policy", "status").Code == 0
 	})
 	if early := time.Until(u.earliestEffect); early > time.Second { // brokers count whole seconds

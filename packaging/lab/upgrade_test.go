@@ -10,6 +10,7 @@ import (
 
 	brokerevent "pim-ssh/broker/event"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 const (
@@ -69,7 +70,7 @@ func TestADeploymentUpgradesInPlace(t *testing.T) {
 func upgradeInPlace(t *testing.T, commit, version string, rules int) {
 	s := upRelease(t, commit, "--brokers", "3")
 	awaitLogin := func(person string) {
-		labtest.WaitFor(t, person+"'s login", timeout, func() bool { return s.ssh(t, person, "postgres@db1", "true").Code == 0 })
+		wait.Within(t, person+"'s login", timeout, func() bool { return s.ssh(t, person, "postgres@db1", "true").Code == 0 })
 	}
 	open := s.grant(t, "alice", "db-admin@db1", "30m", "bob")
 	awaitLogin("alice")
@@ -83,7 +84,7 @@ func upgradeInPlace(t *testing.T, commit, version string, rules int) {
 
 	for _, machine := range []string{"b1", "b2", "b3"} {
 		s.upgradePackages(t, machine, version, "pim-ssh-broker")
-		labtest.WaitFor(t, machine, timeout, func() bool {
+		wait.Within(t, machine, timeout, func() bool {
 			return s.As(t, "dave", "env", "PIM_SSH_BROKER="+machine+":7443", "pim-ssh", "whoami").Code == 0
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // release020 is the last release without an uplink.
@@ -43,5 +44,5 @@ func TestUpgradeFromAReleaseWithoutUplink(t *testing.T) {
 		t.Errorf("the session has ended, or root has a socket:\n%s", sockets)
 	}
 	s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0)
-	labtest.WaitFor(t, "the session gone", timeout, func() bool { return len(s.running(t, "db1", "sleep 7961")) == 0 })
+	wait.Within(t, "the session gone", timeout, func() bool { return len(s.running(t, "db1", "sleep 7961")) == 0 })
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // tryNetwork makes the agent's unit, and those that the agent starts, try to reach the broker before they start.
@@ -77,7 +77,7 @@ func (s fullLab) revokedWhileDown(t *testing.T) {
 			}
 		}
 		root(c.up)
-		labtest.WaitFor(t, "the end and both reports after "+c.down+"; "+c.up, timeout, func() bool {
+		wait.Within(t, "the end and both reports after "+c.down+"; "+c.up, timeout, func() bool {
 			ended, _ := s.showJSON(t, "frank", id)["ended_on"].([]any)
 			return len(ended) == 1 && strings.Contains(s.pim(t, "frank", "show", id).Out, sleep)
 		})

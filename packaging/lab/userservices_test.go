@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // shopService makes an account that lingers, with an enabled user service.
@@ -31,7 +32,7 @@ func (s *hostLab) revisionKeepsServices(t *testing.T, host string) {
 		role.Sudo = append(slices.Clone(role.Sudo), policy.SudoRule{As: "shop", Commands: []policy.Command{policy.All}})
 		doc.Roles["db-admin"] = role
 	})
-	labtest.WaitFor(t, "the revision", timeout, func() bool {
+	wait.Within(t, "the revision", timeout, func() bool {
 		return s.root(t, host, "grep -q shop /etc/ssh/sshd_config.d/00-pim-ssh.conf").Code == 0
 	})
 	s.root(t, host, "pim-hostd enforce").Want(t, 0) // it waits for the agent's own
@@ -64,11 +65,11 @@ func (s *hostLab) revisionKeepsServices(t *testing.T, host string) {
 		t.Errorf("it says %s", got)
 	}
 	s.awaitNoProcess(t, host, service)
-	labtest.WaitFor(t, "grants as shop", timeout, opens)
+	wait.Within(t, "grants as shop", timeout, opens)
 
 	s.Put(t, host, hostFile, 0o644, []byte(noBrokerConfig+"accept: [user_services shop]\n"))
 	s.root(t, host, "pim-hostd enforce").Want(t, 0)
 	s.awaitProcess(t, host, service)
 	s.awaitAgentFinding(t, host, "user_services", true)
-	labtest.WaitFor(t, "grants as shop beside its accepted service", timeout, opens)
+	wait.Within(t, "grants as shop beside its accepted service", timeout, opens)
 }

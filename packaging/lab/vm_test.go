@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // emulated is how long a step may take on a machine whose processor qemu emulates.
@@ -34,7 +35,7 @@ func bootVirtual(t testing.TB, l *labtest.Lab, machine string) *virtualMachine {
 	l.Do(t, "vm", machine)
 	vm := &virtualMachine{dir: filepath.Join("/run/pim-lab", l.Name(), "machines", machine)}
 	var err error
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		vm.terminal, err = net.Dial("unix", filepath.Join(vm.dir, "terminal"))
 		return err == nil
 	}) {

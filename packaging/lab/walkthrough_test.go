@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // TestRequestApproveUseReturn goes through what people do with pim-ssh, on one lab. Each step needs those before it.
@@ -143,7 +144,7 @@ func (s fullLab) closedRequests(t *testing.T) {
 	s.pim(t, "carol", "deny", "--yes", denied, "--why", "not today").Want(t, 0)
 	s.pim(t, "erin", "withdraw", withdrawn).Want(t, 0)
 	var replayed []statement.Proof
-	labtest.WaitFor(t, "four signed messages in the log", time.Minute, func() bool {
+	wait.Within(t, "four signed messages in the log", time.Minute, func() bool {
 		replayed = append(s.proofs(t, denied), s.proofs(t, withdrawn)...)
 		return len(replayed) == 4
 	})
@@ -217,7 +218,7 @@ func (s fullLab) killDaemons(t *testing.T) {
 		t.Error("the session ended with broker or agent")
 	}
 	s.pim(t, "dave", "revoke", id, "--no-wait").Want(t, 0)
-	labtest.WaitFor(t, "the session ended by a revocation after all that", time.Minute, func() bool {
+	wait.Within(t, "the session ended by a revocation after all that", time.Minute, func() bool {
 		return len(s.running(t, "db1", "sleep 7901")) == 0
 	})
 }
@@ -258,7 +259,7 @@ func (s fullLab) reports(t *testing.T) {
 		}
 		return !slices.ContainsFunc(wanted, func(what string) bool { return reported[what] == 0 })
 	}
-	labtest.Poll(time.Minute, count)
+	wait.Poll(time.Minute, count)
 	t.Logf("db1 reported: %v", reported)
 	for _, want := range wanted {
 		if reported[want] == 0 {

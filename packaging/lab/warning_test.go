@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // The terminals of a grant's sessions get a warning a minute before the end. When a grant is revoked or ends, shells
@@ -60,7 +61,7 @@ func (s *hostLab) warnedEnd(t *testing.T, host string, lapse bool) {
 	if s.processesMatching(t, host, "alice .* sleep 7961") == "" {
 		t.Error("alice's own shell ended too")
 	}
-	labtest.WaitFor(t, "the end is counted", timeout, func() bool {
+	wait.Within(t, "the end is counted", timeout, func() bool {
 		return slices.ContainsFunc(strings.Split(s.Journal(t, host, "pim-hostd"), "\n"), func(line string) bool {
 			return strings.Contains(line, "grant ended") && strings.Contains(line, string(grant.ID)) &&
 				strings.Contains(line, fmt.Sprintf("sessions=%d processes=", sessions))

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/packaging/browser/browsertest"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // webUser is a run of pim-ssh web on desk.
@@ -41,7 +42,7 @@ func (s fullLab) browse(t *testing.T, user string, args ...string) (*webUser, *b
 func (w *webUser) sign(t *testing.T, tab *browsertest.Tab, button string) {
 	t.Helper()
 	press(tab, button)
-	labtest.WaitFor(t, "a question about "+button, timeout, func() bool { return strings.Count(w.Output(), "[y/N]") > w.answered })
+	wait.Within(t, "a question about "+button, timeout, func() bool { return strings.Count(w.Output(), "[y/N]") > w.answered })
 	w.answered++
 	w.Type(t, "y")
 	awaitElement(tab, "#done, #summary")
@@ -156,7 +157,7 @@ func (s fullLab) revocationStory(t *testing.T) {
 
 func (s fullLab) auditorsStory(t *testing.T) {
 	id := s.grant(t, "alice", "recorded@web1", "10m", "carol")
-	labtest.WaitFor(t, "alice's login", timeout, func() bool { return s.ssh(t, "alice", "root@web1", "true").Code == 0 })
+	wait.Within(t, "alice's login", timeout, func() bool { return s.ssh(t, "alice", "root@web1", "true").Code == 0 })
 	shell := s.Begin(t, "alice", "ssh", "root@web1")
 	shell.Expect(t, "root@web1:", timeout)
 	shell.Type(t, "rm -f /srv/ledger; echo gone-$((6*7))")
@@ -164,7 +165,7 @@ func (s fullLab) auditorsStory(t *testing.T) {
 	shell.Type(t, "sleep 1; echo after-$((6*7)); exit")
 	shell.Wait(t, timeout).Want(t, 0)
 	s.pim(t, "alice", "cancel", id, "--wait", "1m").Want(t, 0)
-	labtest.WaitFor(t, "the whole recording", timeout, func() bool {
+	wait.Within(t, "the whole recording", timeout, func() bool {
 		return s.pim(t, "frank", "audit", "play", id, "--list", "--require-complete").Code == 0
 	})
 

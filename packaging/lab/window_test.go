@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // After a window's end on the host's clock nothing starts from startsUntil on, and nothing lives from endsBy on. A test
@@ -62,7 +62,7 @@ func (s *hostLab) endIn(t testing.TB, host string, d broker.Dossier, left statem
 func (s *hostLab) awaitTimers(t testing.TB, host string, stem broker.Stem, until statement.Time) {
 	t.Helper()
 	var got string
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		got = s.root(t, host, fmt.Sprintf("systemctl show -P NextElapseUSecRealtime %[1]s-end.timer %[1]s-last.timer",
 			stem.Principal())).Out
 		return strings.Contains(got, until.Std().Format(time.DateTime)) &&
@@ -73,7 +73,7 @@ func (s *hostLab) awaitTimers(t testing.TB, host string, stem broker.Stem, until
 }
 
 // until waits for a time on the clock that all machines share.
-func until(at statement.Time, after time.Duration) { <-time.After(time.Until(at.Std().Add(after))) }
+func until(at statement.Time, after time.Duration) { time.Sleep(time.Until(at.Std().Add(after))) }
 
 // killEverything kills all our programs on a host, keeps them dead, and cuts the network.
 func (s *hostLab) killEverything(t testing.TB, host string) {

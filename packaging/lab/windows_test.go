@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest/enroltest"
 )
 
@@ -163,7 +164,7 @@ func (c windowsCompany) everyday(t *testing.T) {
 	id := c.alice.pim(t, "request root@db1 --for 1h --why Windows --no-wait")
 	c.dave.pim(t, "inbox")
 	c.dave.pim(t, "approve --yes "+id)
-	labtest.WaitFor(t, "a login", timeout, func() bool { return c.alice.run(t, windowsSSH, "root@db1", "true").Code == 0 })
+	wait.Within(t, "a login", timeout, func() bool { return c.alice.run(t, windowsSSH, "root@db1", "true").Code == 0 })
 	for _, shell := range []string{"cmd", "sh"} {
 		for _, destination := range []string{"root@db1", "root@10.77.0.21"} {
 			c.alice.run(t, "sh", "-c", "rm -f AppData/Local/pim-ssh/logins/*").Want(t, 0)
@@ -212,7 +213,7 @@ func (c windowsCompany) web(t *testing.T) {
 	defer web.End()
 	web.Expect(t, "do not share", timeout)
 	url := regexp.MustCompile(`http://127.0.0.1:(\d+)(\S+)`).FindStringSubmatch(web.Output())
-	labtest.WaitFor(t, "the page of hosts", timeout, func() bool {
+	wait.Within(t, "the page of hosts", timeout, func() bool {
 		const get = `printf 'GET %shosts HTTP/1.0\r\nHost: 127.0.0.1:%s\r\n\r\n' "$1" "$0" | nc 127.0.0.1 "$0"`
 		return strings.Contains(c.dave.run(t, "sh", "-c", get, url[1], url[2]).Out, "node001")
 	})

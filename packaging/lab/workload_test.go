@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // poolHost is the name under which the machine web1 joins the pool.
@@ -85,7 +86,7 @@ func (s fullLab) setUpWorkload(t *testing.T) {
 	s.Put(t, "web1", "/etc/pim-ssh/host.yaml", 0o644, []byte("pool: {name: app, chain: /etc/pim-ssh/chain, key: /etc/pim-ssh/pool.key}\n"))
 	s.onWorkloadHosts(t, "rm ~alice/.ssh/authorized_keys")
 	s.Exec(t, "web1", "pim-hostd", "enrol", "--pool").Want(t, 0)
-	labtest.WaitFor(t, "both hosts to be ready", timeout, func() bool {
+	wait.Within(t, "both hosts to be ready", timeout, func() bool {
 		return strings.Count(s.pim(t, "dave", "host", "list", "-o", "json").Out, `"granting":true`) == len(workloadHosts)
 	})
 
@@ -149,7 +150,7 @@ func uniqueSudo() string { return fmt.Sprint("sudo -n /usr/bin/echo ", time.Now(
 func (w *workload) logIn(t *testing.T, person, account, host string, withSudo bool) {
 	t.Helper()
 	var got labtest.Result
-	if !labtest.Poll(timeout, func() bool {
+	if !wait.Poll(timeout, func() bool {
 		line := "echo hello"
 		if withSudo {
 			line = uniqueSudo()

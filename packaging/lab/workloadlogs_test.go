@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/wait"
 )
 
 // accounting is what a stage of the workload must end in. No verdict may ever be "failed".
@@ -68,7 +68,7 @@ func (w *workload) check(t *testing.T, want accounting) {
 			var answer auditAnswer
 			var problems []string
 			var inGaps int
-			if !labtest.Poll(time.Until(deadline), func() bool {
+			if !wait.Poll(time.Until(deadline), func() bool {
 				var refusal string
 				answer, refusal = source.ask(t, h.name, want)
 				problems, inGaps = answer.compare(logged, want)

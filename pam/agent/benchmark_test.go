@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -56,7 +57,7 @@ func BenchmarkRevocation(b *testing.B) {
 		if err := s.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			b.Fatal(err)
 		}
-		hosttest.WaitFor(b, "the run gone", sudo.IsDead)
+		wait.For(b, "the run gone", sudo.IsDead)
 		took = append(took, time.Since(start))
 	}
 	slices.Sort(took)

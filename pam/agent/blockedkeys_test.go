@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 )
@@ -34,13 +35,13 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 	send("mallory", "alice") // it counts for nothing, and holds up no frame
 	b.SendFrame(watch.Frame{Dossier: &d})
 	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
-	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	wait.For(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow {
 		t.Fatalf("%+v\n%s", got, m.Log)
 	}
 	send("dave", "bob")
 	list := filepath.Join(m.Dir, "blocked-keys")
-	hosttest.WaitFor(t, "the list", func() bool { _, err := os.Stat(list); return err == nil })
+	wait.For(t, "the list", func() bool { _, err := os.Stat(list); return err == nil })
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
 		!strings.Contains(got.Text, "of bob, which is blocked") {
 		t.Errorf("%+v", got)
@@ -48,11 +49,11 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 	contact := s.Snapshot().Contact
 	m.Clock.Pass(time.Second) // two beats in one second can give the same contact
 	b.SendBeat(m.Machine, 8)  // it is read after the write that made the list
-	hosttest.WaitFor(t, "the next beat", func() bool { return s.Snapshot().Contact != contact })
+	wait.For(t, "the next beat", func() bool { return s.Snapshot().Contact != contact })
 	if err := os.Remove(list); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "the repair in the host's state", func() bool {
+	wait.For(t, "the repair in the host's state", func() bool {
 		return slices.ContainsFunc(s.ledger.Warnings(), func(f finding.Finding) bool { return f.Where == list })
 	})
 }

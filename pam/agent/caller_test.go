@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -83,6 +84,6 @@ func (s *serving) reloadAgentDir() {
 	const loaded = `msg="loaded the state directory"`
 	n := strings.Count(s.m.Log.String(), loaded)
 	s.Reload()
-	hosttest.WaitFor(s.m.T, "the reload", func() bool { return strings.Count(s.m.Log.String(), loaded) > n })
+	wait.For(s.m.T, "the reload", func() bool { return strings.Count(s.m.Log.String(), loaded) > n })
 	s.settle()
 }

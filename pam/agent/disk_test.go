@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
@@ -145,7 +146,7 @@ func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
 		if m.Units.Has(m.revoked.Stem()) || !m.agent.IsEnforcing() {
 			t.Error("the revoked grant still has its unit, or the host has stopped enforcing")
 		}
-		hosttest.WaitFor(t, "the finding", func() bool { return m.hasFinding(failure.id) })
+		wait.For(t, "the finding", func() bool { return m.hasFinding(failure.id) })
 
 		// The end must reach the brokers.
 		ctx, stop := context.WithCancel(t.Context())
@@ -162,7 +163,7 @@ func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
 
 		m.resume()
 		m.disk.Repair()
-		hosttest.WaitFor(t, "everything saved", func() bool {
+		wait.For(t, "everything saved", func() bool {
 			agentDir.Retry()
 			return !agentDir.HasUnsaved() && !m.hasFinding(failure.id) && agentDir.ReservedBytes() == reserve
 		})
@@ -309,21 +310,21 @@ func TestSudoAndRevocationsWorkOverANewConnectionWhileTheDiskHangs(t *testing.T)
 	s := m.serveAgent(m.agent)
 	b.SendFrame(watch.Frame{Dossier: &m.revoked})
 	b.SendBeat(m.Machine, 7)
-	hosttest.WaitFor(t, "the list", func() bool { return !m.Units.Has(m.lasting.Stem()) })
+	wait.For(t, "the list", func() bool { return !m.Units.Has(m.lasting.Stem()) })
 
 	defer mounttest.Hang(t, m.disk.Dir)()
 	next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"bob"} })
 	b.SendFrame(watch.Frame{Index: hosttest.Index(8), Policy: &next.Proofs()[1]})
-	hosttest.WaitFor(t, "a second stream", func() bool { return b.Watches() == 2 })
+	wait.For(t, "a second stream", func() bool { return b.Watches() == 2 })
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
 		t.Fatalf("%+v\n%s", got, m.Log)
 	}
 	b.SendFrame(watch.Frame{Index: hosttest.Index(9), Ended: &watch.EndedFrame{Request: m.revoked.Request.Hash(),
 		How: broker.EndedByRevoke, At: brokertest.Now()}})
-	hosttest.WaitFor(t, "the end of the sudo run", sudo.IsDead)
+	wait.For(t, "the end of the sudo run", sudo.IsDead)
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow {
 		t.Error("sudo is allowed after the revocation")
 	}
-	hosttest.WaitFor(t, "the finding", func() bool { return hasCondition(m.agent, string(finding.DiskHung)) })
+	wait.For(t, "the finding", func() bool { return hasCondition(m.agent, string(finding.DiskHung)) })
 }

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/sudoers"
 )
@@ -110,7 +111,7 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 			}
 			m.Clock.Pass(time.Duration(c.until-now+1) * time.Second)
 			s.settle()
-			hosttest.WaitFor(t, "what ran is dead", runs.IsDead)
+			wait.For(t, "what ran is dead", runs.IsDead)
 			if opens() || hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow {
 				t.Error("something starts after the end here")
 			}

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -30,7 +31,7 @@ func TestHostReportsEachEndOnce(t *testing.T) {
 	m.Enforce()
 	b := hosttest.NewScriptedBroker(t, deployment, deployment.BrokerKey)
 	s := m.serveWithBroker(b)
-	hosttest.WaitFor(t, "the stream", func() bool { return b.Watches() > 0 })
+	wait.For(t, "the stream", func() bool { return b.Watches() > 0 })
 	b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: brokertest.Now(), Rules: 4})
 	runs := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	idle := deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
@@ -49,7 +50,7 @@ func TestHostReportsEachEndOnce(t *testing.T) {
 		b.SendFrame(watch.Frame{Index: hosttest.Index(uint64(4 + i)),
 			Ended: &watch.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}})
 	}
-	hosttest.WaitFor(t, "three acknowledgements", func() bool { return len(endReports(b)) == 3 })
+	wait.For(t, "three acknowledgements", func() bool { return len(endReports(b)) == 3 })
 	for grant, want := range map[string]int{string(runs.Stem().Grant()): 1, string(idle.Stem().Grant()): 0,
 		string(unseen.Stem().Grant()): 0} {
 		if got := endReports(b)[grant]; got.Sessions != want || got.Processes != want || got.Why != "revoked" {
@@ -59,7 +60,7 @@ func TestHostReportsEachEndOnce(t *testing.T) {
 	}
 	s.stop()
 	m.serveAgent(m.startAgent()).settle()
-	hosttest.WaitFor(t, "the stream again", func() bool { return b.Watches() > 1 })
+	wait.For(t, "the stream again", func() bool { return b.Watches() > 1 })
 	if n := len(endReports(b)); n != 3 {
 		t.Errorf("%d ends after a restart", n)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/hosttest"
+	"pim-ssh/packaging/wait"
 )
 
 // revoke --wait succeeds on the report of the extension, so the sessions of the expired grant must be gone by then.
@@ -23,7 +23,7 @@ func TestTheEndOfAnExtensionIsConfirmedLast(t *testing.T) {
 	x.wantAlive(x.runs, true)
 	x.endDossier(second, broker.EndedByRevoke)
 	var ends []statement.Report
-	hosttest.WaitFor(t, "both reports", func() bool {
+	wait.For(t, "both reports", func() bool {
 		ends = slices.DeleteFunc(x.m.Reports(), func(r statement.Report) bool { return r.What != statement.GrantEnded })
 		return len(ends) == 2
 	})

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 )
@@ -87,7 +88,7 @@ func (x *grantHost) wantTimersAtEndOf(unit, end broker.Dossier) {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	hosttest.WaitFor(x.t, string(unit.Stem())+" armed for "+g.Until.String(), func() bool {
+	wait.For(x.t, string(unit.Stem())+" armed for "+g.Until.String(), func() bool {
 		x.m.Units.Mu.Lock()
 		defer x.m.Units.Mu.Unlock()
 		return x.m.Units.Windows[unit.Stem()].Until == g.Until
@@ -97,7 +98,7 @@ func (x *grantHost) wantTimersAtEndOf(unit, end broker.Dossier) {
 func (x *grantHost) wantAlive(c *hosttest.Caller, alive bool) {
 	x.t.Helper()
 	if !alive {
-		hosttest.WaitFor(x.t, "what ran is dead", c.IsDead)
+		wait.For(x.t, "what ran is dead", c.IsDead)
 		return
 	}
 	if c.IsDead() {
@@ -134,7 +135,7 @@ func TestExtensionKeepsRunningSessions(t *testing.T) {
 	x.passSeconds(601)
 	x.wantAlive(x.runs, true)
 	x.wantTimersAtEndOf(x.first, second)
-	hosttest.WaitFor(t, "after the old end the unit stands, and no rule", func() bool {
+	wait.For(t, "after the old end the unit stands, and no rule", func() bool {
 		unit, sudoers, _ := x.m.Present(x.first.Stem())
 		return unit && !sudoers
 	})
@@ -475,7 +476,7 @@ func TestSessionMovesToTheGrantThatEndsFirst(t *testing.T) {
 		t.Errorf("a new run of both in %s", late.Cgroups())
 	}
 	x.endDossier(second, broker.EndedByRevoke)
-	hosttest.WaitFor(t, "when the extension is gone, it is back", func() bool {
+	wait.For(t, "when the extension is gone, it is back", func() bool {
 		return strings.Contains(both.Cgroups(), x.first.Stem().Unit())
 	})
 	x.restart(func() {})

@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
@@ -83,7 +84,7 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 		if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
-		hosttest.WaitFor(t, "its end", func() bool { a.reconcile(t.Context()); return !a.windows.find(d.Stem()).onMachine })
+		wait.For(t, "its end", func() bool { a.reconcile(t.Context()); return !a.windows.find(d.Stem()).onMachine })
 	}
 	for sentence, c := range map[string]func(t *testing.T, m *machine, other broker.Dossier){
 		"PID 1 does not answer it, and then the other is revoked": func(t *testing.T, m *machine,
@@ -140,7 +141,7 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 				t.Fatal(err)
 			}
 			c(t, m, other)
-			hosttest.WaitFor(t, "the run gone", run.IsDead)
+			wait.For(t, "the run gone", run.IsDead)
 		})
 	}
 }
@@ -166,7 +167,7 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.startAgent().reconcile(t.Context())
-	hosttest.WaitFor(t, "the run nobody knows gone", unrecorded.IsDead)
+	wait.For(t, "the run nobody knows gone", unrecorded.IsDead)
 	if recorded.IsDead() {
 		t.Error("the other went too")
 	}

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
@@ -162,7 +163,7 @@ func TestThreatFindingEndsExtendedSessions(t *testing.T) {
 			find(x)
 			x.wantAlive(x.runs, false)
 			x.waitPresent(x.first, false)
-			hosttest.WaitFor(t, "the extension withheld", func() bool {
+			wait.For(t, "the extension withheld", func() bool {
 				unit, sudoers, _ := x.m.Present(second.Stem())
 				return !unit && !sudoers
 			})

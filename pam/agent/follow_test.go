@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -38,7 +39,7 @@ func TestStreamOpensAndRevokesGrants(t *testing.T) {
 	b.SendFrame(watch.Frame{Policy: &deployment.Chain.Proofs()[0]})
 	b.SendFrame(watch.Frame{Dossier: &d})
 	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
-	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	wait.For(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
 		t.Fatalf("%+v\n%s", got, m.Log)
@@ -52,14 +53,14 @@ func TestStreamOpensAndRevokesGrants(t *testing.T) {
 		t.Errorf("stale: %+v", got)
 	}
 	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
-	hosttest.WaitFor(t, "a start under a fresh word", func() bool {
+	wait.For(t, "a start under a fresh word", func() bool {
 		return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow
 	})
 	b.SendFrame(watch.Frame{Index: hosttest.Index(8), Ended: &watch.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke,
 		At: brokertest.Now()}})
-	hosttest.WaitFor(t, "the session gone", sudo.IsDead)
+	wait.For(t, "the session gone", sudo.IsDead)
 	m.WaitPresent(stem, false)
-	hosttest.WaitFor(t, "opened and closed reported", func() bool {
+	wait.For(t, "opened and closed reported", func() bool {
 		var what []string
 		for _, o := range b.Reports() {
 			if o.Service == "sudo" || o.Service == "sshd" {
@@ -84,13 +85,13 @@ func TestReportsWaitForABroker(t *testing.T) {
 	b.Refuse(statement.KindReport, 503)
 	s := m.serveWithBroker(b)
 	hosttest.NewCaller(t, hosttest.ErinUID, 0).Ask(s.pam, sudoAccount("erin"))
-	hosttest.WaitFor(t, "a report that waits", func() bool { return strings.Contains(m.Log.String(), "cannot send reports") })
+	wait.For(t, "a report that waits", func() bool { return strings.Contains(m.Log.String(), "cannot send reports") })
 	b.Refuse(statement.KindReport, 403)
 	s.reporter.Flush() // which ends the pause
-	hosttest.WaitFor(t, "the report set aside", func() bool { return m.CountFiles(storage.AsideDir) == 1 })
+	wait.For(t, "the report set aside", func() bool { return m.CountFiles(storage.AsideDir) == 1 })
 	b.Refuse(statement.KindReport, 0)
 	hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice"))
-	hosttest.WaitFor(t, "the next one taken", func() bool { r := b.Reports(); return len(r) == 1 && r[0].Sequence == 2 })
+	wait.For(t, "the next one taken", func() bool { r := b.Reports(); return len(r) == 1 && r[0].Sequence == 2 })
 }
 
 // A hostile broker may send anything: none of it may open anything or stop the agent, and all of it is logged.
@@ -137,9 +138,9 @@ func TestFramesOfACompromisedBroker(t *testing.T) {
 			m := newMachine(t, deployment)
 			b := hosttest.NewScriptedBroker(t, deployment, deployment.BrokerKey)
 			s := m.serveWithBroker(b)
-			hosttest.WaitFor(t, "a watch", func() bool { return b.Watches() > 0 })
+			wait.For(t, "a watch", func() bool { return b.Watches() > 0 })
 			c.say(deployment, b)
-			hosttest.WaitFor(t, c.said, func() bool { return strings.Contains(m.Log.String(), c.said) })
+			wait.For(t, c.said, func() bool { return strings.Contains(m.Log.String(), c.said) })
 			s.settle()
 			if stems, err := m.Units.Stems(context.Background()); err != nil || len(stems) != 0 {
 				t.Errorf("open: %v, %v", stems, err)
@@ -170,24 +171,24 @@ func TestForkedBrokersBeatIsNoContact(t *testing.T) {
 	}
 	b.SendFrame(watch.Frame{Dossier: &d})
 	beat(honest.Signed(t, deployment, deployment.LogKey))
-	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
-	hosttest.WaitFor(t, "a start", func() bool { return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow })
+	wait.For(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	wait.For(t, "a start", func() bool { return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow })
 	m.Clock.Pass(16 * time.Second)
 	beat(b.AuditLog.Signed(t, deployment, deployment.LogKey))
-	hosttest.WaitFor(t, "the fork told", func() bool {
+	wait.For(t, "the fork told", func() bool {
 		return strings.Contains(m.Log.String(), "A BROKER'S AUDIT LOG CONTRADICTS")
 	})
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
 		!strings.Contains(got.Text, "last reached a broker") {
 		t.Errorf("under a forked broker's beat: %+v", got)
 	}
-	hosttest.WaitFor(t, "the fork reported", func() bool {
+	wait.For(t, "the fork reported", func() bool {
 		return slices.ContainsFunc(b.Reports(), func(r statement.Report) bool {
 			return r.What == statement.LogRefused && r.Log == honest.Head && strings.Contains(r.Why, "broker b1")
 		})
 	})
 	beat(honest.Signed(t, deployment, deployment.LogKey))
-	hosttest.WaitFor(t, "a start under an honest beat", func() bool {
+	wait.For(t, "a start under an honest beat", func() bool {
 		return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow
 	})
 }
@@ -208,7 +209,7 @@ func TestRestoreEndsEverySession(t *testing.T) {
 	}
 	b.SendFrame(watch.Frame{Dossier: &d})
 	beat(229)
-	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	wait.For(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
 		t.Fatalf("%+v\n%s", got, m.Log)
@@ -218,8 +219,8 @@ func TestRestoreEndsEverySession(t *testing.T) {
 	}
 	proof := hosttest.SignRestore(deployment, nil)
 	b.SendFrame(watch.Frame{Restore: &proof})
-	hosttest.WaitFor(t, "the session gone", sudo.IsDead)
-	hosttest.WaitFor(t, "the whole list asked for", func() bool { return b.Watches() == 2 })
+	wait.For(t, "the session gone", sudo.IsDead)
+	wait.For(t, "the whole list asked for", func() bool { return b.Watches() == 2 })
 	if query, _ := b.Watch(1); query != "" {
 		t.Errorf("it asked for %q", query)
 	}
@@ -228,14 +229,14 @@ func TestRestoreEndsEverySession(t *testing.T) {
 	beat(231)
 	again := hosttest.DossierAfterRestore(deployment)
 	b.SendFrame(watch.Frame{Index: hosttest.Index(232), Dossier: &again})
-	hosttest.WaitFor(t, "what was granted afterwards", func() bool {
+	wait.For(t, "what was granted afterwards", func() bool {
 		return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow
 	})
 	m.WantPresent(d.Stem(), false)
 	if got, err := s.ledger.Proved(d.Stem()); err == nil {
 		t.Errorf("the old grant is %+v", got)
 	}
-	hosttest.WaitFor(t, "a report of the new epoch", func() bool {
+	wait.For(t, "a report of the new epoch", func() bool {
 		return slices.ContainsFunc(b.Reports(), func(r statement.Report) bool { return r.Epoch == 1 })
 	})
 }
@@ -252,7 +253,7 @@ func TestThreatRemovedHostStartsNothing(t *testing.T) {
 	unseen := hosttest.StrictDossier(deployment)
 	b.SendFrame(watch.Frame{Dossier: &d})
 	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
-	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	wait.For(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
 		t.Fatalf("%+v\n%s", got, m.Log)
@@ -262,7 +263,7 @@ func TestThreatRemovedHostStartsNothing(t *testing.T) {
 	}
 	proof := hosttest.SignRemoval(s.ledger.Enrolment().Identity, deployment, nil)
 	b.SendFrame(watch.Frame{Removal: &proof})
-	hosttest.WaitFor(t, "the session gone", sudo.IsDead)
+	wait.For(t, "the session gone", sudo.IsDead)
 	m.WaitPresent(d.Stem(), false)
 	for _, when := range []string{"the agent that heard it", "the next one"} {
 		if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||

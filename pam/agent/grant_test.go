@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
@@ -93,7 +94,7 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 			}
 			s := m.serve()
 			s.settle()
-			hosttest.WaitFor(t, "three grants open", func() bool { return strings.Count(m.Log.String(), "grant open") == 3 })
+			wait.For(t, "three grants open", func() bool { return strings.Count(m.Log.String(), "grant open") == 3 })
 			sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 			erin := hosttest.NewCaller(t, hosttest.ErinUID, 0)
 			for caller, user := range map[*hosttest.Caller]string{sudo: "alice", erin: "erin"} {
@@ -119,7 +120,7 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 				storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
-			hosttest.WaitFor(t, "the session gone", sudo.IsDead)
+			wait.For(t, "the session gone", sudo.IsDead)
 			s.settle()
 			if erin.IsDead() {
 				t.Error("erin's session went too")
@@ -336,7 +337,7 @@ func (u *slowUnits) Open(ctx context.Context, w expiry.Window) (system.Cgroup, e
 	if u.Has(u.other) {
 		u.openedBesideOther++
 	}
-	<-time.After(30 * time.Millisecond)
+	time.Sleep(30 * time.Millisecond)
 	return u.CgroupUnits.Open(ctx, w)
 }
 
@@ -445,7 +446,7 @@ func TestLoginWaitsForNoOtherGrant(t *testing.T) {
 		}
 	}
 	a.openGrants.remove(open)
-	hosttest.WaitFor(t, "a login that did not wait", func() bool { // one that waits does so for all of opening, each time
+	wait.For(t, "a login that did not wait", func() bool { // one that waits does so for all of opening, each time
 		start := time.Now()
 		r := a.judgeLogin(t.Context(), "postgres")
 		if !r.allow || r.grant != open {

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -299,7 +300,7 @@ func TestTimersKillProcessesWithTheGroup(t *testing.T) {
 			return strings.Fields(string(text))[2]
 		}
 		if want := name == "as a group beside"; want {
-			hosttest.WaitFor(t, name+" dead", func() bool { return state() == "Z" })
+			wait.For(t, name+" dead", func() bool { return state() == "Z" })
 		} else if state() == "Z" {
 			t.Errorf("%s was killed", name)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -41,7 +42,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 	daemon := hosttest.StartShell(t, strings.Join(script("daemon",
 		`trap 'echo hup >daemon' HUP; trap 'echo term >>daemon; exit' TERM`)[2:], ""))
 	for _, name := range []string{"hup", "term", "none", "daemon"} {
-		hosttest.WaitFor(t, name, func() bool { _, err := os.Stat(filepath.Join(dir, name+".ready")); return err == nil })
+		wait.For(t, name, func() bool { _, err := os.Stat(filepath.Join(dir, name+".ready")); return err == nil })
 	}
 	n := 90
 	for _, s := range shells {
@@ -55,17 +56,17 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 	if err := x.takeEnded(x.first.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "no more starts", func() bool {
+	wait.For(t, "no more starts", func() bool {
 		return !hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(x.pam, sudoAccount("alice")).Allow
 	})
 	for sentence, s := range shells {
 		want := "pim-ssh: " + string(stem.Grant()) + " ends now: ended by revoke"
-		hosttest.WaitFor(t, sentence+" is told", func() bool { return strings.Contains(s.Output(), want) })
+		wait.For(t, sentence+" is told", func() bool { return strings.Contains(s.Output(), want) })
 	}
 	x.passTime(expiry.HangUpAfter)
-	hosttest.WaitFor(t, "a shell that heard of it", func() bool { return signalsOf("hup") != "" })
+	wait.For(t, "a shell that heard of it", func() bool { return signalsOf("hup") != "" })
 	x.passTime(expiry.TerminateAfter - expiry.HangUpAfter)
-	hosttest.WaitFor(t, "the others too", func() bool { return signalsOf("term") != "" && signalsOf("daemon") != "" })
+	wait.For(t, "the others too", func() bool { return signalsOf("term") != "" && signalsOf("daemon") != "" })
 	if unit, _, _ := x.m.Present(stem); !unit {
 		t.Error("killed before the termination was over")
 	}
@@ -88,16 +89,16 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 	s := hosttest.NewTerminal(t, nil, "/bin/sh", "-c", "cd "+dir+
 		"; trap 'echo hup >hup; exit' HUP; touch ready; while :; do sleep 0.01; done").MoveTo(t, cgroup, "s-99")
 	s.StartReading()
-	hosttest.WaitFor(t, "a shell", func() bool { _, err := os.Stat(filepath.Join(dir, "ready")); return err == nil })
+	wait.For(t, "a shell", func() bool { _, err := os.Stat(filepath.Join(dir, "ready")); return err == nil })
 	grant, err := broker.Prove(x.deployment.Chain, x.first)
 	if err != nil {
 		t.Fatal(err)
 	}
 	x.m.Clock.Stop()
 	x.passTime(grant.Until.Std().Sub(x.m.Clock.Wall()) - expiry.Grace)
-	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.Output(), "ends now: the grant has expired") })
+	wait.For(t, "she is told", func() bool { return strings.Contains(s.Output(), "ends now: the grant has expired") })
 	x.passTime(expiry.HangUpAfter)
-	hosttest.WaitFor(t, "hung up", func() bool { _, err := os.Stat(filepath.Join(dir, "hup")); return err == nil })
+	wait.For(t, "hung up", func() bool { _, err := os.Stat(filepath.Join(dir, "hup")); return err == nil })
 	if _, sudoers, _ := x.m.Present(x.first.Stem()); !sudoers {
 		t.Error("its rules were gone before its window was over")
 	}
@@ -109,7 +110,7 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 // wantEnded waits until the journal says how many sessions ended with the grant.
 func (x *grantHost) wantEnded(sessions int) {
 	x.t.Helper()
-	hosttest.WaitFor(x.t, "the grant's end in the journal", func() bool {
+	wait.For(x.t, "the grant's end in the journal", func() bool {
 		return strings.Contains(x.m.Log.String(), "grant ended")
 	})
 	if log := x.m.Log.String(); !strings.Contains(log, fmt.Sprintf("sessions=%d ", sessions)) {
@@ -128,7 +129,7 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 	m.StoreDossier(ended)
 	m.StoreDossier(goesOn)
 	x := m.serve()
-	hosttest.WaitFor(t, "both open", func() bool { return strings.Count(m.Log.String(), "grant open") == 2 })
+	wait.For(t, "both open", func() bool { return strings.Count(m.Log.String(), "grant open") == 2 })
 	cgroup, _ := x.cgroupOf(goesOn.Stem())
 	s := hosttest.NewTerminal(t, nil, "/bin/sleep", "600").MoveTo(t, cgroup, "s-99")
 	s.StartReading()
@@ -139,7 +140,7 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 	if err := os.WriteFile(s.Path, []byte("still here\n"), 0); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "her terminal", func() bool { return strings.Contains(s.Output(), "still here") })
+	wait.For(t, "her terminal", func() bool { return strings.Contains(s.Output(), "still here") })
 	if strings.Contains(s.Output(), "ends now") {
 		t.Errorf("erin was told of alice's end: %q", s.Output())
 	}

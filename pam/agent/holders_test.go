@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hosttest"
@@ -107,7 +108,7 @@ func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
 	m.WriteFile(hung, "", 0o600)
 	stem := m.StoreDossier(claiming(m, corp, "Zoe"))
 	s := m.serve()
-	hosttest.WaitFor(t, "the grant open", func() bool { open, _ := s.windows.state(stem); return open != nil })
+	wait.For(t, "the grant open", func() bool { open, _ := s.windows.state(stem); return open != nil })
 	if _, hasRules, _ := m.Present(stem); hasRules || s.isPersonal("zoe") {
 		t.Fatal("the claim counts before it was checked")
 	}
@@ -116,7 +117,7 @@ func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	maySudo := func() bool { return hosttest.NewCaller(t, hosttest.ZoeUID, 0).Ask(s.pam, sudoAccount("zoe")).Allow }
-	hosttest.WaitFor(t, "zoe's sudo and group", func() bool { return len(s.groupGrants("zoe", true)) == 1 && maySudo() })
+	wait.For(t, "zoe's sudo and group", func() bool { return len(s.groupGrants("zoe", true)) == 1 && maySudo() })
 	if rules, _ := os.ReadFile(s.sudoersPath(stem)); !strings.Contains(string(rules), "\nzoe ALL=") || !s.isPersonal("zoe") {
 		t.Errorf("the rules:\n%s", rules)
 	}
@@ -148,7 +149,7 @@ func TestRevisionThatGivesARoleTheClaimedUIDTakesTheAccount(t *testing.T) {
 	if err := s.takePolicy(next.Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "the rules gone", func() bool { hasUnit, hasRules, _ := m.Present(stem); return hasUnit && !hasRules })
+	wait.For(t, "the rules gone", func() bool { hasUnit, hasRules, _ := m.Present(stem); return hasUnit && !hasRules })
 }
 
 func TestRemovedRulesDoNotGrowWithTheDirectory(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"pim-ssh/broker/brokertest/seeded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/hosttest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )
@@ -77,7 +77,7 @@ func newHonestHistory(t *testing.T, c *seeded.Case, story *[]string) *honestHist
 	h.machine.brokerAddress = h.broker.address
 	h.startAgent()
 	t.Cleanup(func() { h.stop() })
-	hosttest.WaitFor(t, "the first contact", func() bool { return h.agent.Snapshot().Contact.Wall != 0 })
+	wait.For(t, "the first contact", func() bool { return h.agent.Snapshot().Contact.Wall != 0 })
 	return h
 }
 
@@ -208,7 +208,7 @@ func (h *honestHistory) check() {
 	h.tell("the host catches up")
 	marker := broker.Dossier{Request: h.d.Ask("erin", "marker", "db1", 3600, h.key, nil)}
 	h.broker.submit(marker.Request)
-	hosttest.WaitFor(h.t, "the newest grant", func() bool {
+	wait.For(h.t, "the newest grant", func() bool {
 		h.broker.healIfBroken()
 		_, isKnown := h.agent.ledger.Lookup(marker.Stem())
 		return isKnown

@@ -18,7 +18,7 @@ func TestIndexFindsAGrantByTheUIDOfItsPresentCaller(t *testing.T) {
 		x := newIndex()
 		add := func(account statement.Account, uid uint32, takes time.Duration, err error) {
 			x.add(broker.Grant{Stem: stemForTests, Account: account}, func(statement.Account) (uint32, error) {
-				<-time.After(takes)
+				time.Sleep(takes)
 				return uid, err
 			})
 		}
@@ -39,7 +39,7 @@ func TestIndexFindsAGrantByTheUIDOfItsPresentCaller(t *testing.T) {
 		if time.Since(before) != 0 {
 			t.Error("the loop waits although the name service hangs")
 		}
-		<-time.After(2 * time.Hour)
+		time.Sleep(2 * time.Hour)
 		want("after a late answer about the former caller", 2, 0)
 		want("after a late answer", 3, 1)
 		x.remove(stemForTests)

@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 )
@@ -56,7 +57,7 @@ func TestListenerSurvivesLackOfDescriptors(t *testing.T) {
 	}
 	got := make(chan wire.Answer)
 	go func() { got <- asker.Ask(s.pam, sudoAccount("alice")) }()
-	hosttest.WaitFor(t, "the shortage noticed", func() bool { return strings.Contains(m.Log.String(), "too many open files") })
+	wait.For(t, "the shortage noticed", func() bool { return strings.Contains(m.Log.String(), "too many open files") })
 	isReported := hasCondition(s.testAgent, "files_exhausted")
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
@@ -143,7 +144,7 @@ func TestSessionConnectionsAreBounded(t *testing.T) {
 		t.Errorf("%+v in %s", got, third.Cgroups())
 	}
 	first.Kill()
-	hosttest.WaitFor(t, "room again", func() bool { return s.sessions.connectionCount() < 2 })
+	wait.For(t, "room again", func() bool { return s.sessions.connectionCount() < 2 })
 	if got := third.Ask(s.pam, sudoAccount("alice")); got.Session == "" {
 		t.Errorf("%+v", got)
 	}

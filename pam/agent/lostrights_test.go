@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
@@ -63,7 +64,7 @@ func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 					AuthInfo: "publickey " + line}); !got.Allow {
 					t.Fatalf("%+v", got)
 				}
-				hosttest.WaitFor(t, "all have begun", func() bool {
+				wait.For(t, "all have begun", func() bool {
 					return len(x.sessions.filter(func(s system.Session) bool { return !s.IsPending() })) == len(runs)
 				})
 				chain := changeDBAdmin(deployment, c.edit)
@@ -72,7 +73,7 @@ func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 				} else {
 					x.must(x.takePolicy(chain.Proofs()[1]))
 				}
-				hosttest.WaitFor(t, "what runs is held to the revision", func() bool {
+				wait.For(t, "what runs is held to the revision", func() bool {
 					return x.readCheckedRevision() == chain.Ref()
 				})
 				for what, run := range runs {

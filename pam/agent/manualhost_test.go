@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
@@ -89,7 +90,7 @@ func (h *manualHost) revoke(d broker.Dossier) {
 func (h *manualHost) process(uid uint32, cmdline string) *system.Peer {
 	h.t.Helper()
 	before := ticksAfterBoot()
-	hosttest.WaitFor(h.t, "a tick after the last change of rules", func() bool { return ticksAfterBoot() > before })
+	wait.For(h.t, "a tick after the last change of rules", func() bool { return ticksAfterBoot() > before })
 	cmd := exec.Command("/bin/true")
 	cmd.Args = strings.Fields(cmdline)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: true}

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
@@ -73,7 +74,7 @@ func TestGrantOpensOnlyItsHoldersOwnAccount(t *testing.T) {
 	a := m.startAgent()
 	a.config.OwnAccounts = boundAccounts{accounts.Files{Bindings: m.Dir, Noted: m.Dir + "/noted", Passwd: m.Dir + "/passwd"}}
 	s := m.serveAgent(a)
-	hosttest.WaitFor(t, "the claims are checked, and the grants open", func() bool {
+	wait.For(t, "the claims are checked, and the grants open", func() bool {
 		return strings.Count(m.Log.String(), "account refused") == 2 && len(s.groupGrants("zoe", true))+len(s.groupGrants("alice", true)) == 2
 	})
 	if got := s.wayToSudoCaller(s.groupGrants("zoe", true)[0].Grant); got != "ssh zoe@db1" {
@@ -113,7 +114,7 @@ func TestGrantOpensOnlyItsHoldersOwnAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, login := range logins {
-		hosttest.WaitFor(t, "a revision ends the logins to own accounts", login.IsDead)
+		wait.For(t, "a revision ends the logins to own accounts", login.IsDead)
 	}
 	if !strings.Contains(shared.Cgroups(), "pim-g-") {
 		t.Error("it ended the login to postgres too")

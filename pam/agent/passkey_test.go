@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -32,13 +33,13 @@ func TestGrantByPasskeyWorksUntilThatIsBlocked(t *testing.T) {
 	d.Decisions = []statement.Proof{deployment.ApproveBy("bob", brokertest.Passkey("bob"), d.Request)}
 	b.SendFrame(watch.Frame{Dossier: &d})
 	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
-	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	wait.For(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	for _, of := range []statement.Person{"alice", "bob"} { // alice's passkey signed nothing, and opened no login
 		key := brokertest.Passkey(of).Key()
 		proof := deployment.Sign(statement.Block{Head: deployment.Head(statement.KindBlock, "dave"), Of: of,
 			Keys: []statement.Key{key}, Why: "INC-51"}, "dave")
 		b.SendFrame(watch.Frame{Blocks: &watch.BlocksFrame{Keys: []watch.KeyStatement{{Key: key, Proof: proof}}}})
-		hosttest.WaitFor(t, "the list", func() bool {
+		wait.For(t, "the list", func() bool {
 			list, _ := os.ReadFile(filepath.Join(m.Dir, "blocked-keys"))
 			return strings.Contains(string(list), string(key))
 		})

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
@@ -188,12 +189,12 @@ func TestRevisionTurnsRecordingOnWhileSessionsRun(t *testing.T) {
 			x := newRecordedHost(t, c.steps[0], true)
 			login, _ := x.logIn()
 			run := x.startSudoRun("alice", hosttest.AliceUID)
-			hosttest.WaitFor(t, "the run has begun", func() bool { return !slices.ContainsFunc(x.Sessions(), system.Session.IsPending) })
+			wait.For(t, "the run has begun", func() bool { return !slices.ContainsFunc(x.Sessions(), system.Session.IsPending) })
 			for _, record := range c.steps[1:] {
 				proof := x.deployment.SignPolicy(x.deployment.NextPolicy(recordDBAdmin(t, record)), "dave")
 				x.deployment.AdoptPolicy(proof)
 				x.must(x.takePolicy(proof))
-				hosttest.WaitFor(t, "what runs is held to the revision", func() bool {
+				wait.For(t, "what runs is held to the revision", func() bool {
 					return x.readCheckedRevision() == x.deployment.Chain.Ref()
 				})
 				x.restart(func() {})
@@ -219,7 +220,7 @@ func TestEndSessionEndsOnlyThatSession(t *testing.T) {
 	first, _ := x.logIn()
 	second, _ := x.logIn()
 	x.EndSession(x.Sessions()[0].N, "the spool is full")
-	hosttest.WaitFor(t, "the session's end", first.IsDead)
+	wait.For(t, "the session's end", first.IsDead)
 	x.settle()
 	x.wantAlive(second, true)
 }

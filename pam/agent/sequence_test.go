@@ -25,6 +25,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
@@ -219,12 +220,8 @@ func (r *real) settle() {
 		}
 		return true
 	}
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for late := time.Now().Add(2 * time.Minute); !atRest(); <-tick.C { // four machines share two cores
-		if time.Now().After(late) {
-			r.t.Fatalf("the loop comes to no rest\n%s", tail(r.log.String()))
-		}
+	if !wait.Poll(2*time.Minute, atRest) { // four machines share two cores
+		r.t.Fatalf("the loop comes to no rest\n%s", tail(r.log.String()))
 	}
 }
 

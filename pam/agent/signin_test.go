@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
@@ -51,7 +52,7 @@ func newSignInHost(t *testing.T) *signInHost {
 func (h *signInHost) approve(person statement.Person) broker.Dossier {
 	d := h.m.Deployment.Dossier(person, "db-admin", "db1", 3000, h.m.Deployment.Keys[person], "bob")
 	h.broker.SendFrame(watch.Frame{Dossier: &d})
-	hosttest.WaitFor(h.t, "the dossier", func() bool { _, known := h.ledger.Lookup(d.Stem()); return known })
+	wait.For(h.t, "the dossier", func() bool { _, known := h.ledger.Lookup(d.Stem()); return known })
 	return d
 }
 
@@ -70,7 +71,7 @@ func (h *signInHost) logIn(person statement.Person, d broker.Dossier) wire.Answe
 // in steps, and the broker beats.
 func (h *signInHost) waitFinding(id finding.ID, text string, step time.Duration) (found finding.Finding) {
 	h.t.Helper()
-	hosttest.WaitFor(h.t, string(id)+" "+text, func() bool {
+	wait.For(h.t, string(id)+" "+text, func() bool {
 		all := h.OwnFindings()
 		at := slices.IndexFunc(all, func(f finding.Finding) bool { return f.ID == id })
 		if at >= 0 {
@@ -88,7 +89,7 @@ func (h *signInHost) waitFinding(id finding.ID, text string, step time.Duration)
 
 func (h *signInHost) waitOpen(d broker.Dossier) {
 	h.t.Helper()
-	hosttest.WaitFor(h.t, "the grant open", func() bool { open, _ := h.windows.state(d.Stem()); return open != nil })
+	wait.For(h.t, "the grant open", func() bool { open, _ := h.windows.state(d.Stem()); return open != nil })
 }
 
 func TestSignInOpensByKeysThatTheHostFetchedAlsoJustAfterARotation(t *testing.T) {
@@ -119,7 +120,7 @@ func TestALoginJustAfterItsGrantWaitsForASlowProvider(t *testing.T) {
 	answer := sync.OnceFunc(h.keys.Answering.Unlock)
 	defer answer()
 	d := h.approve(zoe)
-	hosttest.WaitFor(t, "the fetch", func() bool { return h.keys.Fetches.Load() > 0 })
+	wait.For(t, "the fetch", func() bool { return h.keys.Fetches.Load() > 0 })
 	if got := h.logIn(zoe, d); got != (wire.Answer{Seconds: 1}) || strings.Contains(h.m.Log.String(), "certificate refused") {
 		t.Errorf("a new grant: %+v\n%s", got, h.m.Log)
 	}
@@ -184,7 +185,7 @@ func TestTokenWhoseKeyTheProviderDoesNotListRaisesAnAlarm(t *testing.T) {
 
 func TestHostFetchesUnaskedForARoleThatRestsOnTheProvider(t *testing.T) {
 	h := newSignInHost(t)
-	hosttest.WaitFor(t, "a copy", func() bool {
+	wait.For(t, "a copy", func() bool {
 		h.m.Clock.Pass(10 * time.Second)
 		h.broker.SendBeat(h.m.Machine, 1)
 		return h.ledger.KeysAge("corp") < time.Hour

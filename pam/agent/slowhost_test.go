@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
@@ -42,7 +43,7 @@ func TestAQuestionWhoseCallerGaveUpIsLoggedAsLate(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error)
 	go func() { served <- a.serveSocket(ctx, socket, a.mayAskPAM) }()
-	hosttest.WaitFor(t, "a line about it", func() bool { return strings.Contains(m.Log.String(), "socket="+path) })
+	wait.For(t, "a line about it", func() bool { return strings.Contains(m.Log.String(), "socket="+path) })
 	stop()
 	if err, log := <-served, m.Log.String(); err != nil || !strings.Contains(log, "ended before pim-hostd answered") ||
 		strings.Contains(log, "malformed") || strings.Contains(log, "msg=refused") {
@@ -58,7 +59,7 @@ func TestACallerThatIsSlowToAskIsAnswered(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	<-time.After(2 * exchangeTime)
+	time.Sleep(2 * exchangeTime)
 	err = wire.WriteQuestion(conn, &wire.Account{Service: "sshd", User: "postgres"})
 	if got, unread := wire.ReadAnswer(conn); !got.Allow {
 		t.Errorf("%+v, %v, %v", got, err, unread)
@@ -125,7 +126,7 @@ func TestAGrantOpensWhileTheNameServiceHangs(t *testing.T) {
 		t.Errorf("%v; %+v", r.why, a.OwnFindings())
 	}
 	recovered()
-	hosttest.WaitFor(t, "the grant found by its uid", func() bool {
+	wait.For(t, "the grant found by its uid", func() bool {
 		return slices.Contains(a.openGrants.forSudo("alias", hosttest.AliceUID), stem)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
@@ -95,7 +96,7 @@ func TestALoginWaitsBrieflyForADossierThatIsUnderWay(t *testing.T) {
 		t.Errorf("at first: %+v", got)
 	}
 	b.SendFrame(watch.Frame{Index: hosttest.Index(8), Dossier: &late})
-	hosttest.WaitFor(t, "the login once the dossier has come", func() bool {
+	wait.For(t, "the login once the dossier has come", func() bool {
 		got := ask(ofLate)
 		if !got.Allow && got.Seconds == 0 {
 			t.Fatalf("refused meanwhile: %+v", got)

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/hosttest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/storage"
 )
 
@@ -59,7 +59,7 @@ func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
 	x.wantSocket(socket, x.first, third)
 
 	x.passSeconds(1800)
-	hosttest.WaitFor(t, "no directory left", func() bool {
+	wait.For(t, "no directory left", func() bool {
 		left, err := os.ReadDir(filepath.Join(x.config.RunDir, "sockets"))
 		return err == nil && len(left) == 0
 	})

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/storage"
@@ -42,7 +43,7 @@ func serveWithGrant(t *testing.T) (*serving, broker.Stem) {
 func (s *serving) wantSessionReports(opened, closed int) {
 	s.m.T.Helper()
 	count := func(what string) int { return strings.Count(s.m.Log.String(), `msg="session `+what) }
-	hosttest.WaitFor(s.m.T, fmt.Sprintf("%d sessions opened, %d closed", opened, closed), func() bool {
+	wait.For(s.m.T, fmt.Sprintf("%d sessions opened, %d closed", opened, closed), func() bool {
 		return count("opened") >= opened && count("closed") >= closed
 	})
 	s.settle()
@@ -58,7 +59,7 @@ func (s *serving) wantSessionReports(opened, closed int) {
 func (s *serving) waitNothingLeft(stem broker.Stem) {
 	s.m.T.Helper()
 	cgroup, _ := s.cgroupOf(stem)
-	hosttest.WaitFor(s.m.T, "nothing left", func() bool {
+	wait.For(s.m.T, "nothing left", func() bool {
 		s.settle()
 		files, err := os.ReadDir(filepath.Join(s.config.RunDir, sessionsDir))
 		return err == nil && len(files) == 0 && len(s.sessions.ofGrant(stem)) == 0 &&
@@ -79,7 +80,7 @@ func TestAccountQuestionStartsTheSession(t *testing.T) {
 		t.Fatalf("said to be in %s, is in %s", got.Session, sudo.Cgroups())
 	}
 	sudo.BeginSession("postgres")
-	hosttest.WaitFor(t, "it begun", func() bool { return !s.sessions.ofGrant(stem)[0].IsPending() })
+	wait.For(t, "it begun", func() bool { return !s.sessions.ofGrant(stem)[0].IsPending() })
 	if of := s.sessions.ofGrant(stem)[0]; of.Account != "postgres" || of.Process.PID != sudo.Cmd.Process.Pid {
 		t.Errorf("%+v", of)
 	}
@@ -123,7 +124,7 @@ func TestShortRunIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	sudo.Kill()
-	hosttest.WaitFor(t, "its cgroup gone", func() bool {
+	wait.For(t, "its cgroup gone", func() bool {
 		a.reconcile(t.Context())
 		return !slices.Contains(cgroup.SessionNames(), started.Name())
 	})
@@ -219,7 +220,7 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 				t.Errorf("%+v", of)
 			}
 			sudo.Kill()
-			hosttest.WaitFor(t, "it in the journal", func() bool { return strings.Contains(s.m.Log.String(), c.said) })
+			wait.For(t, "it in the journal", func() bool { return strings.Contains(s.m.Log.String(), c.said) })
 			s.wantSessionReports(c.reports, c.reports)
 			s.waitNothingLeft(stem)
 		})
@@ -316,7 +317,7 @@ func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.wake.Set()
-			hosttest.WaitFor(t, "the run gone", sudo.IsDead)
+			wait.For(t, "the run gone", sudo.IsDead)
 			s.wantSessionReports(0, 0)
 		})
 	}

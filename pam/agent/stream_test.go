@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
@@ -41,7 +42,7 @@ func followedWithGrant(t *testing.T) (*machine, *hosttest.ScriptedBroker, *servi
 	b.SendFrame(watch.Frame{Dossier: &dossier})
 	b.SendBeat(m.Machine, 7)
 	m.WaitPresent(dossier.Stem(), true)
-	hosttest.WaitFor(t, "the first beat", func() bool { return s.Snapshot().Contact.Wall != 0 })
+	wait.For(t, "the first beat", func() bool { return s.Snapshot().Contact.Wall != 0 })
 	return m, b, s, dossier
 }
 
@@ -64,7 +65,7 @@ func TestARevocationIsHeardBehindAFrameThatIsNotTaken(t *testing.T) {
 	}
 	next := hosttest.NextRevision(m.Deployment, func(*policy.Document) {})
 	b.SendFrame(watch.Frame{Index: hosttest.Index(10), Policy: proofOf(next.Proofs()[1])})
-	hosttest.WaitFor(t, "a policy that it reads", func() bool { return !hasCondition(s.testAgent, "policy_refused") })
+	wait.For(t, "a policy that it reads", func() bool { return !hasCondition(s.testAgent, "policy_refused") })
 }
 
 // The frame that the host cannot read is the revocation. No beat counts until the whole list has ended the grant.
@@ -75,7 +76,7 @@ func TestASkippedEndOpensNothing(t *testing.T) {
 	unreadable := `"ended":{"request":"` + dossier.Request.Hash().String() + `","at":"in the format of a later build"}}`
 	b.Lines <- []byte(`{"index":8,` + unreadable)
 	b.SendBeat(m.Machine, 8)
-	hosttest.WaitFor(t, "a new stream", func() bool { return b.Watches() == 2 })
+	wait.For(t, "a new stream", func() bool { return b.Watches() == 2 })
 	if query, _ := b.Watch(1); query != "" || s.Snapshot().Contact != contact {
 		t.Fatalf("it asks for %q, and its contact went from %v to %v", query, contact, s.Snapshot().Contact)
 	}
@@ -87,7 +88,7 @@ func TestASkippedEndOpensNothing(t *testing.T) {
 	b.SendBeat(m.Machine, 8)
 	m.WaitPresent(dossier.Stem(), false)
 	m.WaitPresent(other.Stem(), true)
-	hosttest.WaitFor(t, "contact again", func() bool { return s.Snapshot().Contact != contact })
+	wait.For(t, "contact again", func() bool { return s.Snapshot().Contact != contact })
 	if !hasCondition(s.testAgent, "frame_skipped") {
 		t.Errorf("%+v", s.monitor().State())
 	}
@@ -109,7 +110,7 @@ func serveWithoutRedial(t *testing.T, m *machine, b *hosttest.ScriptedBroker) *t
 	go func() { a.runLoop(ctx); done <- struct{}{} }()
 	t.Cleanup(func() { stop(); <-done; <-done })
 	b.Lines <- nil
-	hosttest.WaitFor(t, "the stream lost", func() bool { return hasCondition(a, "brokers_unheard") })
+	wait.For(t, "the stream lost", func() bool { return hasCondition(a, "brokers_unheard") })
 	return a
 }
 
@@ -158,13 +159,13 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 		i := slices.IndexFunc(own, func(f finding.Finding) bool { return f.ID == "brokers_refuse" })
 		return append(own, finding.Finding{})[max(i, 0)], i >= 0
 	}
-	hosttest.WaitFor(t, "the refusal", func() bool { _, has := refusal(); return has })
+	wait.For(t, "the refusal", func() bool { _, has := refusal(); return has })
 	if f, _ := refusal(); f.What != "the brokers refuse this machine's enrolment: no" ||
 		!strings.Contains(f.Next, "pim-ssh host add") {
 		t.Errorf("%+v", f)
 	}
 	b.Refuse(statement.KindEnrolment, 0)
 	b.SendBeat(m.Machine, 1)
-	hosttest.WaitFor(t, "the refusal gone", func() bool { _, has := refusal(); return !has })
-	hosttest.WaitFor(t, "a second token to be refused again", func() bool { return !s.config.AgentDir.MayEnrolAgain() })
+	wait.For(t, "the refusal gone", func() bool { _, has := refusal(); return !has })
+	wait.For(t, "a second token to be refused again", func() bool { return !s.config.AgentDir.MayEnrolAgain() })
 }

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
@@ -281,7 +282,7 @@ func TestSudoFollowsTheUIDOfTheGrantsAccount(t *testing.T) {
 		}
 		return hosttest.LookupUID(a)
 	}
-	hosttest.WaitFor(t, "the index has the uid", func() bool { return h.openGrants.lookups.Load() == 0 })
+	wait.For(t, "the index has the uid", func() bool { return h.openGrants.lookups.Load() == 0 })
 	h.wantSession(sudoAccount("a.smith"), h.process(hosttest.AliceUID, "sudo id"), admin)
 	h.config.Lookup = func(a statement.Account) (uint32, error) {
 		if a == "alice" {

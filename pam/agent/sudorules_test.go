@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
@@ -45,7 +46,7 @@ func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
 	live := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	s.reloadAgentDir()
 	m.WaitPresent(live, true)
-	hosttest.WaitFor(t, "the stale role's rule gone", func() bool {
+	wait.For(t, "the stale role's rule gone", func() bool {
 		unit, sudoers, _ := m.Present(strict)
 		return unit && !sudoers
 	})
@@ -116,7 +117,7 @@ func TestNextAgentRefusesOnlyASudoThatIsOlderThanTheLastChangeOfRules(t *testing
 	start := func() *system.Peer { // well apart from other events, because file times are coarse
 		wait := func() {
 			from := ticksAfterBoot()
-			hosttest.WaitFor(t, "a later tick", func() bool { return ticksAfterBoot() > from+3 })
+			wait.For(t, "a later tick", func() bool { return ticksAfterBoot() > from+3 })
 		}
 		wait()
 		defer wait()

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
@@ -34,7 +35,7 @@ func TestThreatBrokerSendsNoEscapesToTerminals(t *testing.T) {
 		How: broker.EndedHow(word), At: brokertest.Now()}}); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.Output(), "ends now") })
+	wait.For(t, "she is told", func() bool { return strings.Contains(s.Output(), "ends now") })
 	x.waitPresent(x.first, false)
 	if got := s.Output(); strings.ContainsAny(got, "\x1b\a\u009b") || strings.Contains(got, "password") {
 		t.Errorf("the broker wrote %q", got)
@@ -80,7 +81,7 @@ func TestThreatForkingGroupMemberIsKilled(t *testing.T) {
 	start([]uint32{61133}, hops)
 	start(nil, "/bin/sleep", "600") // from before the window
 	m.runTimerCommands(stem)
-	hosttest.WaitFor(t, "what carries nothing alone lives, and goes on", func() bool {
+	wait.For(t, "what carries nothing alone lives, and goes on", func() bool {
 		pids, err := slice.PIDs()
 		if err != nil || len(slices.Compact(pids)) != 1 { // one in each hierarchy
 			return false

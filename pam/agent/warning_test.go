@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -77,7 +78,7 @@ func TestPeopleAreWarnedOnTheirTerminals(t *testing.T) {
 	wantWarning := func(minutes string, by broker.GrantID) {
 		t.Helper()
 		want += fmt.Sprintf("\r\npim-ssh: %s left; to extend, run: pim-ssh extend %s --why \"...\"\r\n", minutes, by)
-		hosttest.WaitFor(t, minutes, func() bool { return s.Output() == want })
+		wait.For(t, minutes, func() bool { return s.Output() == want })
 	}
 	x.passSeconds(250) // of 600 seconds: at 10 minutes nothing is said
 	x.passSeconds(60)

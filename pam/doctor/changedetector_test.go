@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/hosttest/ostest"
 )
@@ -23,16 +24,15 @@ func BenchmarkFingerprint(b *testing.B) {
 
 func TestFingerprintChangesOnlyWithTheHost(t *testing.T) {
 	// The tests of other packages start and stop sshds on this machine: wait for a moment in which none does.
-	for end := time.Now().Add(time.Minute); ; {
+	var first, again string
+	isStable := func() bool {
 		s := ChangeDetector{Platform: configfiles.Debian()}
-		first := s.Fingerprint()
-		again := s.Fingerprint()
-		if again == first {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the fingerprint never stays the same:\n%s\n%s", first, again)
-		}
+		first = s.Fingerprint()
+		again = s.Fingerprint()
+		return again == first
+	}
+	if !wait.Poll(time.Minute, isStable) {
+		t.Fatalf("the fingerprint never stays the same:\n%s\n%s", first, again)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/system"
 )
 
@@ -108,11 +109,7 @@ func (u backstopUnit) showTimers(timesLeft ...time.Duration) (end time.Time) {
 
 func (u backstopUnit) await(what string, done func() bool) {
 	u.t.Helper()
-	for late := time.Now().Add(time.Minute); !done(); <-time.After(20 * time.Millisecond) {
-		if time.Now().After(late) {
-			u.t.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	wait.For(u.t, what, done)
 }
 
 func TestBackstopKillsTheUnitWhenItsTimerIsOverdue(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )
@@ -112,7 +113,7 @@ type Caller struct {
 func NewCaller(t testing.TB, real, effective int) *Caller {
 	t.Helper()
 	called := realBoot() / system.Tick
-	WaitFor(t, "a later clock tick", func() bool { return realBoot()/system.Tick > called+1 })
+	wait.For(t, "a later clock tick", func() bool { return realBoot()/system.Tick > called+1 })
 
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = []string{callerEnv + "=" + strconv.Itoa(real) + " " + strconv.Itoa(effective)}

@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/link"
@@ -116,22 +116,10 @@ func (m *Machine) WantPresent(stem broker.Stem, want bool) {
 // grant.
 func (m *Machine) WaitPresent(stem broker.Stem, want bool) {
 	m.T.Helper()
-	WaitFor(m.T, string(stem)+" stands whole, or not at all", func() bool {
+	wait.For(m.T, string(stem)+" stands whole, or not at all", func() bool {
 		unit, sudoers, windowFile := m.Present(stem)
 		return unit == want && sudoers == want && windowFile == want
 	})
-}
-
-// WaitFor polls until holds is true. It waits for up to a minute, because the machine may be busy.
-func WaitFor(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	pause := 5 * time.Millisecond
-	for end := time.Now().Add(time.Minute); !holds(); <-time.After(pause) {
-		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-		pause = min(pause*5/4, 100*time.Millisecond) // back off, because polling slows down the code under test
-	}
 }
 
 // HostKey is the key of the machine's sshd.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )
@@ -52,7 +53,7 @@ func StartProcesses(t *testing.T, cgroup system.Cgroup, many int) {
 		t.Fatal(err)
 	}
 	// PIDs lists each process once per cgroup hierarchy.
-	WaitFor(t, "a crowd", func() bool {
+	wait.For(t, "a crowd", func() bool {
 		pids, err := cgroup.PIDs()
 		return err == nil &&
 			len(pids) > many*len(cgroup.Dirs)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )
@@ -66,7 +67,7 @@ func RemoveTree(t testing.TB, dir string) {
 	if err := (system.Cgroup{Dirs: []string{dir}}).Kill(context.Background()); err != nil {
 		t.Error(err)
 	}
-	WaitFor(t, "cgroup gone: "+dir, func() bool {
+	wait.For(t, "cgroup gone: "+dir, func() bool {
 		var below []string
 		_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && d.IsDir() {

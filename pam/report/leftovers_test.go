@@ -21,6 +21,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/hosttest"
@@ -90,7 +91,7 @@ func (h *fileMachine) openGrant(a *reportingHost, role statement.RoleName, lengt
 	stem := h.StoreDossier(d)
 	h.requests[stem] = d.Request.Hash()
 	a.agent.Reload()
-	hosttest.WaitFor(h.T, "the grant open", func() bool { return slices.Contains(a.residue.watchedGrants(), stem) })
+	wait.For(h.T, "the grant open", func() bool { return slices.Contains(a.residue.watchedGrants(), stem) })
 	return stem
 }
 
@@ -106,7 +107,7 @@ func (h *fileMachine) revoke(a *reportingHost, stem broker.Stem) {
 func (h *fileMachine) waitClosed(a *reportingHost, stem broker.Stem) {
 	h.T.Helper()
 	a.agent.Reload()
-	hosttest.WaitFor(h.T, "the grant closed", func() bool {
+	wait.For(h.T, "the grant closed", func() bool {
 		a.residue.mu.Lock()
 		defer a.residue.mu.Unlock()
 		return a.residue.ended[stem]

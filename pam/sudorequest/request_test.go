@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
@@ -90,7 +91,7 @@ func TestRequestIsAllowedOnceGranted(t *testing.T) {
 	if repeated := alice.Ask(s.asks, q); repeated.Text != first.Text {
 		t.Errorf("the same words again: %+v", repeated)
 	}
-	hosttest.WaitFor(t, "the report", func() bool { return len(s.commandRequests()) == 1 })
+	wait.For(t, "the report", func() bool { return len(s.commandRequests()) == 1 })
 	got := s.commandRequests()[0]
 	want := statement.Report{Head: got.Head, Sequence: got.Sequence, What: statement.CommandRequested,
 		Service: "pim-ssh", Account: "alice", At: got.At, Why: "INC-42",
@@ -109,7 +110,7 @@ func TestRequestIsAllowedOnceGranted(t *testing.T) {
 	s.m.Clock.Pass(time.Since(s.m.Clock.Wall())) // to when it was signed
 	s.m.StoreDossier(granted)
 	s.agent.Reload()
-	hosttest.WaitFor(t, "the command allowed", func() bool { return alice.Ask(s.asks, &waiting).Allow })
+	wait.For(t, "the command allowed", func() bool { return alice.Ask(s.asks, &waiting).Allow })
 	if got := alice.Ask(s.asks, q); !got.Allow {
 		t.Errorf("asked under a grant: %+v", got)
 	}
@@ -262,7 +263,7 @@ func TestThreatRequestsAreBounded(t *testing.T) {
 	if got := erin.Ask(s.asks, &wire.Ask{User: "erin", As: "root", Command: restart}); got.Seconds == 0 {
 		t.Errorf("erin pays for it: %+v", got)
 	}
-	hosttest.WaitFor(t, "the reports", func() bool { return len(s.commandRequests()) == maxPerHour+1 })
+	wait.For(t, "the reports", func() bool { return len(s.commandRequests()) == maxPerHour+1 })
 }
 
 // Mallory takes every place on the socket and sends nothing. This does not delay sudo, and hardly delays alice.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/packaging/wait"
 )
 
 // newCgroup makes a real cgroup, and removes it with its sessions after the test.
@@ -37,9 +38,9 @@ func newCgroup(t *testing.T) Cgroup {
 			t.Error(err)
 		}
 		for _, name := range c.SessionNames() {
-			waitFor(t, name+" removed", c.Child(name).Remove)
+			wait.For(t, name+" removed", c.Child(name).Remove)
 		}
-		waitFor(t, "the cgroup removed", c.Remove)
+		wait.For(t, "the cgroup removed", c.Remove)
 	})
 	return c
 }
@@ -75,7 +76,7 @@ func TestSessionIsKilledAlone(t *testing.T) {
 	if err := unit.Child("s-1").Kill(ctx); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "s-1 removed", unit.Child("s-1").Remove)
+	wait.For(t, "s-1 removed", unit.Child("s-1").Remove)
 	if pids, err := unit.Child("s-2").PIDs(); err != nil || len(pids) == 0 {
 		t.Errorf("the other session went too: %v, %v", pids, err)
 	}
@@ -96,7 +97,7 @@ func TestProcessesForkedDuringTheKillDie(t *testing.T) {
 			if err := moveProcess(session, forker.Process.Pid); err != nil {
 				t.Fatal(err)
 			}
-			waitFor(t, "twenty processes", func() bool {
+			wait.For(t, "twenty processes", func() bool {
 				pids, err := session.PIDs()
 				return err == nil && len(pids) > 20
 			})
@@ -110,7 +111,7 @@ func TestProcessesForkedDuringTheKillDie(t *testing.T) {
 			if pids, err := unit.PIDs(); err != nil || len(pids) != 0 {
 				t.Errorf("alive: %v, %v", pids, err)
 			}
-			waitFor(t, "the session's cgroup stays empty", session.Remove)
+			wait.For(t, "the session's cgroup stays empty", session.Remove)
 		})
 	}
 }
@@ -155,7 +156,7 @@ func TestProcessThatKeepsChangingItsPidDiesWithoutCgroupKill(t *testing.T) {
 	if frozen, err := os.ReadFile(dir + "/cgroup.freeze"); string(frozen) != "0\n" {
 		t.Errorf("cgroup.freeze is %q afterwards: %v", frozen, err)
 	}
-	waitFor(t, "the cgroup stays empty", func() bool {
+	wait.For(t, "the cgroup stays empty", func() bool {
 		events, _ := os.ReadFile(dir + "/cgroup.events")
 		return strings.Contains(string(events), "populated 0")
 	})
@@ -231,7 +232,7 @@ func TestGrantOfProcessComesFromItsCgroup(t *testing.T) {
 	stem := broker.Stem(strings.Repeat("a", 26))
 	unit := newCgroup(t).Child(stem.Unit())
 	t.Cleanup(func() {
-		waitFor(t, "the unit removed", func() bool { return unit.Child("s-7").Remove() && unit.Remove() })
+		wait.For(t, "the unit removed", func() bool { return unit.Child("s-7").Remove() && unit.Remove() })
 	})
 	pid := startShell(t, "exec sleep 600").Process.Pid
 	if got, _, err := GrantOfProcess(pid); got != "" || err != nil {

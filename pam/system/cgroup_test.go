@@ -9,17 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
-
-func waitFor(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !done(); <-time.After(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timed out waiting for " + what)
-		}
-	}
-}
 
 // moveProcess moves one process into a cgroup.
 func moveProcess(p Cgroup, pid int) error {

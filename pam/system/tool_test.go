@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"pim-ssh/packaging/wait"
 )
 
 // Attack: a tool of this machine, or what it started, hangs, and the loop with it; or the tool is killed while
@@ -26,7 +28,7 @@ func TestThreatHangingToolIsKilled(t *testing.T) {
 		ended <- err
 	}()
 	var text []byte
-	waitFor(t, "the tool's child", func() bool {
+	wait.For(t, "the tool's child", func() bool {
 		text, _ = os.ReadFile(marker + ".pid")
 		return len(text) > 0
 	})

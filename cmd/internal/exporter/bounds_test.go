@@ -9,7 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"pim-ssh/packaging/wait"
 )
 
 func TestLabelValuesAreLimited(t *testing.T) {
@@ -44,11 +45,7 @@ func TestConnectionsForMetricsAreLimited(t *testing.T) {
 		return strings.HasSuffix(string(answer), "200")
 	}
 	await := func(what string) {
-		for deadline := time.Now().Add(time.Minute); !served(); <-time.After(10 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("no answer %s", what)
-			}
-		}
+		wait.For(t, "an answer "+what, served)
 	}
 	for range maxConnections {
 		await("below the limit")

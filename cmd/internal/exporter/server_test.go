@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"pim-ssh/packaging/wait"
 )
 
 // closeOnLog frees a port once the server has logged that it cannot have it.
@@ -20,15 +22,14 @@ func TestMetricsAreServedOnceTheirAddressIsAvailable(t *testing.T) {
 	}
 	address := other.Addr().String()
 	go Server{Config: Config{Listen: address}, Log: slog.New(slog.NewTextHandler(closeOnLog{other}, nil))}.Run(t.Context())
-	deadline := time.Now().Add(20 * time.Second)
-	for now := range time.Tick(50 * time.Millisecond) {
+	err = wait.Retry(20*time.Second, func() error {
 		answer, err := http.Get("http://" + address + "/healthz")
 		if err == nil {
 			answer.Body.Close()
-			return
 		}
-		if now.After(deadline) {
-			t.Fatal(err)
-		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/packaging/wait"
 )
 
 func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
@@ -220,19 +221,21 @@ func (c *computer) beginUntil(ctx context.Context, text string, args ...string) 
 	env := c.env()
 	ended := make(chan result, 1)
 	go func() { ended <- c.run(ctx, env, Command, append(args, c.chain)...) }()
-	for {
+	var printed *url.URL
+	wait.For(c.t, "login prints its URL", func() bool {
 		output, _ := os.ReadFile(env.Stdout.Name())
 		for word := range strings.FieldsSeq(string(output)) {
 			if address, err := url.Parse(word); err == nil && address.Query().Has("state") && strings.Contains(string(output), text) {
-				return address, ended
+				printed = address
+				return true
 			}
 		}
-		select {
-		case early := <-ended:
-			c.t.Fatal(early.output)
-		case <-time.After(5 * time.Millisecond):
+		if len(ended) > 0 {
+			c.t.Fatal((<-ended).output)
 		}
-	}
+		return false
+	})
+	return printed, ended
 }
 
 func (c *computer) browse(address, want string) {

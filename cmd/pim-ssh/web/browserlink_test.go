@@ -76,7 +76,7 @@ func TestTheBrowsersLinkExpires(t *testing.T) {
 		if _, _, err := s.browserLink("linux", s.address()); err != nil || !s.ticket.isValid.Load() {
 			t.Fatalf("no valid link: %v", err)
 		}
-		<-time.After(2*time.Minute + time.Second) // on synctest's clock
+		time.Sleep(2*time.Minute + time.Second) // on synctest's clock
 		if s.ticket.isValid.Load() {
 			t.Error("the link is still valid")
 		}

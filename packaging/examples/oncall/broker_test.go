@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/lab/labtest"
 	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/wait"
 )
 
 // trial is the directory of a `pim-brokerd dev`.
@@ -36,7 +36,7 @@ func (d trial) pim(t *testing.T, user string, args ...string) string {
 func (d trial) await(t *testing.T, file, text string) {
 	t.Helper()
 	var got []byte
-	if !labtest.Poll(time.Minute, func() bool {
+	if !wait.Poll(time.Minute, func() bool {
 		got, _ = os.ReadFile(d.path(file))
 		return strings.Contains(string(got), text)
 	}) {
@@ -151,7 +151,7 @@ func TestWithARealBroker(t *testing.T) {
 	d.await(t, "bot.log", id+": not approved: erin is not on call")
 	d.pim(t, "bob", "approve", "--yes", id)
 	var alerts string
-	labtest.WaitFor(t, "the alert about bob", time.Minute, func() bool {
+	wait.Within(t, "the alert about bob", time.Minute, func() bool {
 		alerts = d.pim(t, "frank", "alerts", "--json")
 		return strings.Contains(alerts, "bob approved db-admin for erin only")
 	})

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/testcache"
+	"pim-ssh/packaging/wait"
 )
 
 // Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and the users' workstation, desk.
@@ -169,7 +170,7 @@ func (l *Lab) Start(t testing.TB, machine string) { t.Helper(); l.Do(t, "start",
 func (l *Lab) AwaitSSHD(t testing.TB, machine string) {
 	t.Helper()
 	const banner = "read -t 10 </dev/tcp/127.0.0.1/22"
-	WaitFor(t, "sshd on "+machine, time.Minute, func() bool {
+	wait.Within(t, "sshd on "+machine, time.Minute, func() bool {
 		return l.Exec(t, machine, "bash", "-c", banner+" && "+banner).Code == 0
 	})
 }

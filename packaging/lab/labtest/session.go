@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"pim-ssh/packaging/wait"
 )
 
 // Session is a command that keeps running while the test does other things, such as an open ssh.
@@ -73,7 +75,7 @@ func (s *Session) Type(t testing.TB, line string) {
 // Expect waits until the output contains words, and stops the test when they do not come in time.
 func (s *Session) Expect(t testing.TB, words string, within time.Duration) {
 	t.Helper()
-	if !Poll(within, func() bool { return strings.Contains(s.Output(), words) || s.Ended() }) ||
+	if !wait.Poll(within, func() bool { return strings.Contains(s.Output(), words) || s.Ended() }) ||
 		!strings.Contains(s.Output(), words) {
 		t.Fatalf("%q did not come within %v:\n%s", words, within, s.Output())
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 )
@@ -50,13 +51,13 @@ func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	hosttest.WaitFor(t, "both were told", func() bool {
+	wait.For(t, "both were told", func() bool {
 		return one.Output() == "\r\nsoon\r\n" && two.Output() == "\r\nsoon\r\n"
 	})
 	if err := deviceOf(t, other).write("last"); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "the third shows its own line", func() bool { return other.Output() == "\r\nlast\r\n" })
+	wait.For(t, "the third shows its own line", func() bool { return other.Output() == "\r\nlast\r\n" })
 }
 
 // sudo copies the output of its command's terminal to the outer one, so only the outer one gets the line.
@@ -70,7 +71,7 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 	if _, err := outer.Master.WriteString("\n"); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "a terminal inside the other", func() bool { return strings.Contains(outer.Output(), "begun") })
+	wait.For(t, "a terminal inside the other", func() bool { return strings.Contains(outer.Output(), "begun") })
 	devices := map[device]bool{}
 	for _, m := range system.ProcessesIn(unit) {
 		devices[device(m.Terminal)] = true
@@ -135,7 +136,7 @@ func TestThreatProgramNameForgesNoTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Process.Kill(); _ = c.Wait() })
-	hosttest.WaitFor(t, "the program runs", func() bool {
+	wait.For(t, "the program runs", func() bool {
 		line, err := os.ReadFile("/proc/" + strconv.Itoa(c.Process.Pid) + "/comm")
 		return err == nil && strings.HasPrefix(string(line), ")")
 	})

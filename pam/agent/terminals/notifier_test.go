@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 )
@@ -53,7 +54,7 @@ func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Process.Kill(); _ = c.Wait() })
-	hosttest.WaitFor(t, "her own terminal", func() bool { _, err := os.Stat(ready); return err == nil })
+	wait.For(t, "her own terminal", func() bool { _, err := os.Stat(ready); return err == nil })
 	if err := hosttest.MoveProcess(unit.Child("s-1"), c.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +65,7 @@ func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
 	if err := victimsDevice.write("all"); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "what was written", func() bool { return strings.Contains(victim.Output(), "all") })
+	wait.For(t, "what was written", func() bool { return strings.Contains(victim.Output(), "all") })
 	if strings.Contains(victim.Output(), "left") {
 		t.Errorf("somebody else's terminal shows %q", victim.Output())
 	}

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
@@ -27,7 +28,7 @@ func TestRevisionWithRecordingsIsCheckedAtOnce(t *testing.T) {
 	}
 	agenttest.Run(h.m, h.Agent)
 	h.Reload()
-	hosttest.WaitFor(t, "the revision", func() bool { return h.Policy().Recordings != nil })
+	wait.For(t, "the revision", func() bool { return h.Policy().Recordings != nil })
 	w.poll(t.Context())
 	w.poll(t.Context())
 	if h.script.checks != 2 {

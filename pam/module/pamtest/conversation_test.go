@@ -191,7 +191,7 @@ func runInChild(spec string) error {
 
 // actBetweenCalls does what the conversation wants after the account phase.
 func actBetweenCalls(t *pam.Transaction, c conversation, s *replacedDescriptor) error {
-	<-time.After(c.Pause)
+	time.Sleep(c.Pause)
 	if err := s.replace(); err != nil {
 		return err
 	}

@@ -14,10 +14,10 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/module/wire"
 )
 
@@ -201,15 +201,8 @@ func (p *fakeAgent) questions() []receivedQuestion {
 // waitForKinds waits until kinds returns want, at most a minute, and returns the last value. The module does not wait
 // until the agent has read its Close.
 func (p *fakeAgent) waitForKinds(want string) string {
-	deadline := time.After(waitLimit)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for p.kinds() != want {
-		select {
-		case <-deadline:
-			return p.kinds()
-		case <-tick.C:
-		}
+	if !wait.Poll(waitLimit, func() bool { return p.kinds() == want }) {
+		return p.kinds()
 	}
 	return want
 }

@@ -185,7 +185,7 @@ func TestCallerStoppedOverTheDeadlineIsRefused(t *testing.T) {
 		pid := int(p.questions()[0].pid)
 		must(t, syscall.Kill(pid, syscall.SIGSTOP))
 		_ = wire.WriteAnswer(c, wire.Answer{Allow: true, Seconds: 9})
-		<-time.After(deadline + 300*time.Millisecond)
+		time.Sleep(deadline + 300*time.Millisecond)
 		nsenter := parent(t, pid) // it stops with its child, and continues its child with itself
 		must(t, syscall.Kill(pid, syscall.SIGCONT))
 		_ = syscall.Kill(nsenter, syscall.SIGCONT) // it may have ended with its child by now

@@ -11,9 +11,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/packaging/wait"
 )
 
 var cgroups atomic.Int32
@@ -38,19 +39,7 @@ func cgroup(t testing.TB, path string) string {
 // removeWhenEmpty waits at most a minute until the last process has ended.
 func removeWhenEmpty(t testing.TB, dir string) {
 	t.Helper()
-	deadline := time.After(time.Minute)
-	for tick := time.NewTicker(5 * time.Millisecond); ; {
-		err := os.Remove(dir)
-		if !errors.Is(err, syscall.EBUSY) {
-			tick.Stop()
-			return
-		}
-		select {
-		case <-deadline:
-			t.Fatalf("rmdir: %v", err)
-		case <-tick.C:
-		}
-	}
+	wait.For(t, dir+" is empty", func() bool { return !errors.Is(os.Remove(dir), syscall.EBUSY) })
 }
 
 // in returns a shell command that moves itself into a cgroup and then runs args.

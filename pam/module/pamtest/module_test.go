@@ -340,7 +340,7 @@ func sendingSlowly(b []byte, every time.Duration) script {
 
 func delayed(d time.Duration, do script) script {
 	return func(c *net.UnixConn, q wire.Question) {
-		<-time.After(d)
+		time.Sleep(d)
 		do(c, q)
 	}
 }

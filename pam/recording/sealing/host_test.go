@@ -29,6 +29,7 @@ import (
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
@@ -232,7 +233,7 @@ func (h *host) waitFor(what string, holds func() bool) {
 			h.t.Log(h.Log)
 		}
 	}()
-	hosttest.WaitFor(h.t, what, holds)
+	wait.For(h.t, what, holds)
 	isDone = true
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -20,7 +21,7 @@ func TestStrangersCannotMakeAHostDialOften(t *testing.T) {
 	a.clock.After = func(time.Duration) <-chan time.Time { return nil } // its own pauses never end
 	a.start()
 	b.Lines <- nil
-	hosttest.WaitFor(t, "the stream lost", func() bool { return len(a.disconnected()) > 0 })
+	wait.For(t, "the stream lost", func() bool { return len(a.disconnected()) > 0 })
 	for range cap(b.Lines) {
 		b.Lines <- nil // each stream ends at once
 	}

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 )
@@ -20,7 +21,7 @@ func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
 	b := hosttest.NewScriptedBroker(t, d, d.BrokerKey)
 	b.Refuse(statement.KindEnrolment, 403)
 	s := startFollower(m, b)
-	hosttest.WaitFor(t, "the refusal", func() bool { return len(s.disconnected()) > 0 })
+	wait.For(t, "the refusal", func() bool { return len(s.disconnected()) > 0 })
 	if cure := s.disconnected()[0].Next; !strings.Contains(cure, "on this host: pim-hostd join") {
 		t.Errorf("the cure is %q", cure)
 	}
@@ -34,7 +35,7 @@ func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
 	}
 	b.Refuse(statement.KindEnrolment, 0)
 	s = startFollower(m, b)
-	hosttest.WaitFor(t, "the new enrolment", func() bool { return s.agentDir.Has(storage.EnrolledFile) })
+	wait.For(t, "the new enrolment", func() bool { return s.agentDir.Has(storage.EnrolledFile) })
 	if s.ledger.Host().Name != "db2" {
 		t.Errorf("the host is %s", s.ledger.Host().Name)
 	}
@@ -47,11 +48,11 @@ func TestHostEnrolsItselfOnce(t *testing.T) {
 	b := hosttest.NewScriptedBroker(t, d, d.BrokerKey)
 	b.Refuse(statement.KindEnrolment, 503)
 	s := startFollower(m, b)
-	hosttest.WaitFor(t, "a try that failed", func() bool { return strings.Contains(m.Log.String(), "not connected") })
+	wait.For(t, "a try that failed", func() bool { return strings.Contains(m.Log.String(), "not connected") })
 	b.Refuse(statement.KindEnrolment, 0)
-	hosttest.WaitFor(t, "a watch", func() bool { return b.Watches() == 1 })
+	wait.For(t, "a watch", func() bool { return b.Watches() == 1 })
 	b.Lines <- nil // the stream breaks, and the host comes again
-	hosttest.WaitFor(t, "another watch", func() bool { return b.Watches() == 2 })
+	wait.For(t, "another watch", func() bool { return b.Watches() == 2 })
 	if kinds := b.Kinds(); len(kinds) != 1 || kinds[0] != statement.KindEnrolment {
 		t.Fatalf("posted %v", kinds)
 	}

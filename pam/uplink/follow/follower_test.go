@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/report"
@@ -85,7 +86,7 @@ func TestBrokerWithAnotherKeyIsRefused(t *testing.T) {
 	}
 	b := hosttest.NewScriptedBroker(t, d, other)
 	startFollower(m, b)
-	hosttest.WaitFor(t, "refusing to talk", func() bool {
+	wait.For(t, "refusing to talk", func() bool {
 		return strings.Contains(m.Log.String(), "the broker's key is not in the policy")
 	})
 	if b.Watches() != 0 || len(b.Kinds()) != 0 {

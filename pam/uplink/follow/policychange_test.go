@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -30,7 +31,7 @@ func TestAHostKeepsItsStreamUntilAPolicyChangesTheBrokers(t *testing.T) {
 		b1.Identity = signtest.Public(brokertest.Key(t))
 		doc.Brokers["b1"] = b1
 	})
-	hosttest.WaitFor(t, "the end of the stream", func() bool {
+	wait.For(t, "the end of the stream", func() bool {
 		return strings.Contains(m.Log.String(), errPolicyChanged.Error())
 	})
 	if got := f.ledger.Chain().Ref(); got != d.Chain.Ref() || b.Watches() != 1 {

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/uplink/link"
 )
@@ -63,9 +64,9 @@ func TestAWaitingReportIsSentInTheFormThatTheBrokersAccept(t *testing.T) {
 				t.Fatalf("a host that is downgraded cannot read %+v", saved)
 			}
 			f.start()
-			hosttest.WaitFor(t, "a watch", func() bool { return b.Watches() == 1 })
+			wait.For(t, "a watch", func() bool { return b.Watches() == 1 })
 			b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: statement.TimeOf(m.Clock.Wall()), Rules: c.rules})
-			hosttest.WaitFor(t, "the report", func() bool { return len(b.Reports()) > 0 })
+			wait.For(t, "the report", func() bool { return len(b.Reports()) > 0 })
 			if got := b.Reports()[0]; got.HasFields() != c.withFields || got.Sequence != saved[0].Sequence ||
 				!slices.Equal(got.LeftBehind().Findings, saved[0].LeftBehind().Findings) {
 				t.Errorf("sent %+v", got)

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 )
 
@@ -47,9 +48,9 @@ func startReady(t *testing.T, m *hosttest.Machine) (*testFollower, *hosttest.Scr
 	f := startFollower(m, b)
 	f.config.Reports.Put(statement.Report{What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "0.4.0"})
 	f.config.Reports.Flush()
-	hosttest.WaitFor(t, "a watch", func() bool { return b.Watches() == 1 })
+	wait.For(t, "a watch", func() bool { return b.Watches() == 1 })
 	b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: statement.TimeOf(m.Clock.Wall()), Rules: 7})
-	hosttest.WaitFor(t, "the report", func() bool { return len(b.Reports()) > 0 && f.connection.wasSynced() })
+	wait.For(t, "the report", func() bool { return len(b.Reports()) > 0 && f.connection.wasSynced() })
 	return f, b
 }
 
@@ -59,7 +60,7 @@ func TestATallyCountsTheHostsReports(t *testing.T) {
 	f, b := startReady(t, m)
 	identity, _ := statement.KeyOfPublic(f.ledger.Enrolment().Identity.Public())
 	m.Clock.Pass(hoststate.TallyEvery)
-	hosttest.WaitFor(t, "a tally with the report", func() bool {
+	wait.For(t, "a tally with the report", func() bool {
 		p := f.tally.Load()
 		if p == nil {
 			return false
@@ -74,12 +75,12 @@ func TestATallyCountsReportsThatThisAgentDidNotSend(t *testing.T) {
 	for name, lost := range map[string]uint64{"an earlier agent sent one": 0, "another one was lost": 1} {
 		m := hosttest.NewMachine(t, brokertest.New(t, nil))
 		earlier, b := startReady(t, m)
-		hosttest.WaitFor(t, "the broker's answer", func() bool { return !earlier.config.Reports.HasWaiting() })
+		wait.For(t, "the broker's answer", func() bool { return !earlier.config.Reports.HasWaiting() })
 		earlier.stop()
 		f := newFollower(m, b.Address())
 		f.agentDir.SkipSequence(lost)
 		f.start()
-		hosttest.WaitFor(t, "a tally", func() bool { return f.tally.Load() != nil })
+		wait.For(t, "a tally", func() bool { return f.tally.Load() != nil })
 		identity, _ := statement.KeyOfPublic(f.ledger.Enrolment().Identity.Public())
 		if tally, err := hoststate.OpenTally(*f.tally.Load(), identity); err != nil || tally.Last != b.Reports()[0].Sequence+lost {
 			t.Errorf("%s: %+v, %v", name, tally, err)

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 )
@@ -20,11 +21,11 @@ func TestTheCeilingIsAFindingWhileHeartbeatsShowIt(t *testing.T) {
 	b := hosttest.NewScriptedBroker(t, d, d.BrokerKey)
 	f := newFollower(m, b.Address())
 	f.start()
-	hosttest.WaitFor(t, "a watch", func() bool { return b.Watches() == 1 })
+	wait.For(t, "a watch", func() bool { return b.Watches() == 1 })
 	now := statement.TimeOf(m.Clock.Wall())
 	for _, until := range []statement.Time{now.Add(3600), 0, now.Add(3600), now} {
 		b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: now, Rules: 7, CeilingUntil: until})
-		hosttest.WaitFor(t, "the finding comes or goes", func() bool {
+		wait.For(t, "the finding comes or goes", func() bool {
 			return slices.ContainsFunc(f.Findings(), func(f finding.Finding) bool { return f.ID == finding.DailyCeiling }) == (until > now)
 		})
 	}

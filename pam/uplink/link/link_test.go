@@ -61,7 +61,7 @@ func TestABrokenUplinkIsUnavailable(t *testing.T) {
 				if _, err := c.Write([]byte{b}); err != nil {
 					return
 				}
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 			}
 		}, "it is not responding"},
 	} {
@@ -74,7 +74,7 @@ func TestABrokenUplinkIsUnavailable(t *testing.T) {
 					t.Errorf("got %v, want %q", err, c.says)
 				}
 				conn.close()
-				<-time.After(time.Second) // the peer notices it
+				time.Sleep(time.Second) // the peer notices it
 			})
 		})
 	}

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/fxamacker/cbor/v2"
 	"golang.org/x/crypto/ssh"
@@ -26,6 +25,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
+	"pim-ssh/packaging/wait"
 )
 
 func coseKey(key *ecdsa.PublicKey) []byte {
@@ -76,17 +76,16 @@ func TestEnrolledPasskeyCountsOnceTheStewardsListIt(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- addPasskey(t.Context(), laptop, s.transport()) }()
 	printed := func() string { return string(must(os.ReadFile(laptop.Stderr.Name()))) }
-	link := ""
-	for pattern := regexp.MustCompile(`(/enrol/\S+)\n`); link == ""; {
+	pattern := regexp.MustCompile(`(/enrol/\S+)\n`)
+	wait.For(t, "the link is printed", func() bool {
 		select {
 		case err := <-done:
 			t.Fatal(err)
-		case <-time.After(10 * time.Millisecond):
+		default:
 		}
-		if found := pattern.FindStringSubmatch(printed()); found != nil {
-			link = found[1]
-		}
-	}
+		return pattern.MatchString(printed())
+	})
+	link := pattern.FindStringSubmatch(printed())[1]
 	gwen := s.phone("gwen")
 	key := gwen.key.Key()
 	wantText(t, gwen.get(link), "gwen", `id="enrol"`)

@@ -20,6 +20,8 @@ import (
 	"github.com/aws/smithy-go/aws-http-auth/credentials"
 	"github.com/aws/smithy-go/aws-http-auth/sigv4"
 	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
+
+	"pim-ssh/packaging/wait"
 )
 
 // identities has an operator who can write, and an auditor who can only read.
@@ -78,12 +80,8 @@ func serve(t testing.TB, cmd *exec.Cmd, address string) Server {
 
 	s := Server{URL: "http://" + address}
 	for _, put := range [][2]string{{"", ""}, {"?object-lock=", lockForAYear}, {"/ready", "a volume takes files"}} {
-		for end := time.Now().Add(2 * time.Minute); ; <-time.After(200 * time.Millisecond) {
-			if err := s.put(put[0], put[1]); err == nil {
-				break
-			} else if time.Now().After(end) {
-				t.Fatal(err)
-			}
+		if err := wait.Retry(2*time.Minute, func() error { return s.put(put[0], put[1]) }); err != nil {
+			t.Fatal(err)
 		}
 	}
 	return s
