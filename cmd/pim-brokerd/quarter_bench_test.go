@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/packaging/testcache"
 )
 
 var quarterKeep = flag.String("quarter.keep", "", "copy BenchmarkQuarter's logs and auditors' files to this `directory`")
@@ -64,8 +65,9 @@ func keepCopy(b *testing.B, from, to string) {
 
 func buildRusage(b *testing.B) string {
 	rusage := filepath.Join(b.TempDir(), "rusage")
-	if out, err := exec.Command("go", "build", "-o", rusage, "../../packaging/lab/testdata/rusage").CombinedOutput(); err != nil {
-		b.Fatalf("%v\n%s", err, out)
+	var build testcache.Build
+	if err := build.Compile(rusage, "../../packaging/lab/testdata/rusage"); err != nil {
+		b.Fatal(err)
 	}
 	return rusage
 }

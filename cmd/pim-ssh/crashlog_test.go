@@ -10,7 +10,7 @@ import (
 // crashLogVariable names the file in which the programs of a script report their panics.
 const crashLogVariable = "PIM_TEST_CRASH_LOG"
 
-// This file is also compiled into the scripts' pim-brokerd; see buildBrokerd.
+// This file is also compiled into the scripts' pim-brokerd; see brokerd in script_test.go.
 func init() {
 	file, err := os.OpenFile(os.Getenv(crashLogVariable), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -37,44 +36,23 @@ func TestMain(m *testing.M) {
 type cleanup struct{ m *testing.M }
 
 func (s cleanup) Run() int {
-	defer func() { os.RemoveAll(brokerdBuild.dir) }()
+	defer func() { os.RemoveAll(brokerdDir) }()
 	brokertest.RaiseParallelism()
 	return s.m.Run()
 }
 
-// brokerdBuild says where pim-brokerd was built, or why it was not.
-var brokerdBuild struct {
-	once sync.Once
-	dir  string
-	err  error
-}
+// brokerdDir is empty until a test needs pim-brokerd.
+var brokerdDir string
 
-// brokerd builds the real pim-brokerd once.
-func brokerd() (string, error) {
-	brokerdBuild.once.Do(func() {
-		if brokerdBuild.err = testcache.Module(); brokerdBuild.err != nil {
-			return
-		}
-		if brokerdBuild.dir, brokerdBuild.err = os.MkdirTemp("", "pim-brokerd"); brokerdBuild.err != nil {
-			return
-		}
-		brokerdBuild.err = buildBrokerd(brokerdBuild.dir)
-	})
-	return filepath.Join(brokerdBuild.dir, "pim-brokerd"), brokerdBuild.err
-}
-
-// buildBrokerd adds one file to the program, so that scripts notice its panics.
-func buildBrokerd(dir string) error {
-	overlay := filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(overlay, []byte(`{"Replace": {"../pim-brokerd/crashlog.go": "crashlog_test.go"}}`), 0o600); err != nil {
-		return err
+// brokerd builds the real pim-brokerd once. It adds one file to the program, so that scripts notice its panics.
+var brokerd = sync.OnceValues(func() (program string, err error) {
+	if brokerdDir, err = os.MkdirTemp("", "pim-brokerd"); err != nil {
+		return "", err
 	}
-	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-overlay", overlay, "-o", dir, "pim-ssh/cmd/pim-brokerd")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("building pim-brokerd: %w\n%s", err, out)
-	}
-	return nil
-}
+	program = filepath.Join(brokerdDir, "pim-brokerd")
+	build := testcache.Build{Overlay: map[string]string{"../pim-brokerd/crashlog.go": "crashlog_test.go"}}
+	return program, build.Compile(program, "pim-ssh/cmd/pim-brokerd")
+})
 
 func TestScripts(t *testing.T) { runScripts(t, scriptsThatNeed(t, "")) }
 

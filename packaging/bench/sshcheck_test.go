@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/packaging/testcache"
 	"pim-ssh/packaging/wait"
 )
 
@@ -54,10 +55,10 @@ func mustRun(b *testing.B, cmd *exec.Cmd) string {
 // compile builds a program as make does, and returns its path.
 func compile(b *testing.B, source, name string) string {
 	program := filepath.Join(b.TempDir(), name)
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "./cmd/"+name)
-	cmd.Dir = source
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	mustRun(b, cmd)
+	build := testcache.Build{Source: source, Env: []string{"CGO_ENABLED=0"}}
+	if err := build.Compile(program, "./cmd/"+name); err != nil {
+		b.Fatal(err)
+	}
 	return program
 }
 

@@ -100,7 +100,6 @@ var buildOnce sync.Once
 // currentBuild builds this checkout. The go command links only what has changed.
 func currentBuild(t *testing.T) build {
 	t.Helper()
-	must(t, testcache.Module())
 	kept := cache(t, "today")
 	buildOnce.Do(func() { compile(t, top, kept, "dev") })
 	return build(kept)
@@ -125,13 +124,8 @@ func compile(t *testing.T, source, into, version string) {
 		withC += " ./cmd/pim-uplink"
 	}
 	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"}, {"1", withC}} {
-		cmd := exec.Command("go", append([]string{"build", "-trimpath", "-buildvcs=false",
-			"-ldflags=-s -w -X main.version=" + version, "-o", into + "/"}, strings.Fields(one.packages)...)...)
-		cmd.Dir = source
-		cmd.Env = append(os.Environ(), "CGO_ENABLED="+one.cgo)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("building in %s: %v\n%s", source, err, out)
-		}
+		b := testcache.Build{Source: source, Version: version, Env: []string{"CGO_ENABLED=" + one.cgo}}
+		must(t, b.Compile(into+"/", strings.Fields(one.packages)...))
 	}
 }
 

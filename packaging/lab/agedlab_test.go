@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/testcache"
 	"pim-ssh/packaging/wait"
 )
 
@@ -54,7 +55,10 @@ func newAgedLab(b *testing.B, debs map[string]string, revisions int) *agedLab {
 func (s *agedLab) install(b *testing.B, debs map[string]string) {
 	b.Helper()
 	rusage := filepath.Join(b.TempDir(), "rusage")
-	tool(b, "env", "CGO_ENABLED=0", "go", "build", "-o", rusage, "./testdata/rusage")
+	build := testcache.Build{Env: []string{"CGO_ENABLED=0"}}
+	if err := build.Compile(rusage, "./testdata/rusage"); err != nil {
+		b.Fatal(err)
+	}
 	for machine, name := range map[string]string{
 		"b1": "pim-ssh-broker", "db1": "pim-ssh-host", "web1": "pim-ssh-host", "h3": "pim-ssh", "desk": "pim-ssh",
 	} {

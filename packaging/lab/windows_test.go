@@ -4,8 +4,6 @@ package lab
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -14,6 +12,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/testcache"
 	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest/enroltest"
 )
@@ -26,11 +25,9 @@ const (
 func buildForWindows(t *testing.T, pkg string) []byte {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "program.exe")
-	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", program, pkg)
-	build.Dir = top
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=windows", "GOARCH=amd64")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("building %s: %v\n%s", pkg, err, out)
+	build := testcache.Build{Source: top, Env: []string{"CGO_ENABLED=0", "GOOS=windows", "GOARCH=amd64"}}
+	if err := build.Compile(program, pkg); err != nil {
+		t.Fatal(err)
 	}
 	return read(t, program)
 }

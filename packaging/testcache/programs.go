@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"sync"
@@ -45,12 +44,9 @@ func buildInCache() (string, error) {
 		return "", err
 	}
 	defer unlock()
-	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, "pim-ssh/cmd/pim-ssh")
+	packages := []string{"pim-ssh/cmd/pim-ssh"}
 	if runtime.GOOS != "windows" {
-		build.Args = append(build.Args, "pim-ssh/cmd/pim-brokerd")
+		packages = append(packages, "pim-ssh/cmd/pim-brokerd")
 	}
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return dir, nil
+	return dir, Build{}.Compile(dir, packages...)
 }
