@@ -5,7 +5,6 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
-	"io"
 	"log/slog"
 	"net"
 	"testing"
@@ -24,7 +23,7 @@ import (
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/storage"
+	"pim-ssh/cluster/nodetest"
 )
 
 // testBroker is a whole broker on a real port: raft, TLS, the API, and a deployment with every private key.
@@ -96,19 +95,11 @@ func (s *testBroker) openNode(listener net.Listener) {
 	s.listener = NewListener(listener, api.ServerTLS(own, func() []statement.Key {
 		return []statement.Key{s.deployment.Chain.Current().Brokers["b1"].Identity}
 	}), slog.New(slog.DiscardHandler))
-	config := cluster.Config{Name: "b1", Dir: s.t.TempDir(), Now: brokertest.Now, Log: io.Discard}
+	var config cluster.Config
 	config.Network.Listener = s.listener.Raft()
 	// no other broker has a key that it accepts
 	config.Network.Identify = func(net.Conn) (statement.BrokerName, error) { return "b1", nil }
-	s.must(bootstrap(config, s.deployment.Chain.Proofs()))
-	s.node, err = cluster.Open(config)
-	s.must(err)
-	s.must(s.node.Ready(s.t.Context()))
-}
-
-// bootstrap makes the disk that a node opens.
-func bootstrap(c cluster.Config, chain []statement.Proof) error {
-	return storage.Bootstrap(storage.Options{Name: c.Name, Dir: c.Dir, Now: c.Now, Log: c.Log}, chain)
+	s.node = nodetest.Start(s.deployment, config)
 }
 
 // soleMember is b1 as the only member of its cluster.

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
+	"pim-ssh/cluster/nodetest"
 )
 
 // pipeListener is a listener in memory, for tests in virtual time.
@@ -111,14 +112,7 @@ func TestShutdownEndsRequestsThatWaitForALeader(t *testing.T) {
 			b2.Address = "b2:1"
 			doc.Brokers["b2"] = b2
 		})
-		config := cluster.Config{Name: "b1", Dir: t.TempDir(), Now: brokertest.Now, Log: io.Discard}
-		if err := bootstrap(config, deployment.Chain.Proofs()); err != nil {
-			t.Fatal(err)
-		}
-		node, err := cluster.Open(config)
-		if err != nil {
-			t.Fatal(err)
-		}
+		node := nodetest.Start(deployment, cluster.Config{})
 		defer node.Close()
 		looks := make(chan struct{}, 2)
 		s := New(Config{Cluster: viewNotifier{node, looks}, Now: brokertest.Now,

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
+	"pim-ssh/cluster/nodetest"
 )
 
 // TestSweepRecordsOnlyWhatHasEnded moves the clock past a request's expiry on a real cluster of one.
@@ -23,18 +23,14 @@ func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	now := brokertest.Now()
 	clock := func() statement.Time { return now }
-	config := cluster.Config{Name: "b1", Dir: t.TempDir(), Now: clock, Log: io.Discard}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	must(bootstrap(config, d.Chain.Proofs()))
-	node, err := cluster.Open(config)
-	must(err)
+	node := nodetest.Start(d, cluster.Config{Now: clock})
 	defer node.Close()
-	must(node.Ready(t.Context()))
 
 	ask := d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) {
 		r.Expires = now + 100

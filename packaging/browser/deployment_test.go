@@ -8,7 +8,6 @@ import (
 	"crypto/rand"
 	"encoding/pem"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -26,7 +25,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/storage"
+	"pim-ssh/cluster/nodetest"
 	"pim-ssh/packaging/browser/browsertest"
 )
 
@@ -94,11 +93,7 @@ func newDeployment(t testing.TB, edit func(*policy.Document)) *deployment {
 	d.write("chain", chain)
 
 	d.setClock(30 * statement.Day)
-	config := cluster.Config{Name: "b1", Dir: d.path("broker"), Now: d.now, Log: io.Discard}
-	must(t, storage.Bootstrap(storage.Options{Name: "b1", Dir: config.Dir, Now: d.now, Log: io.Discard}, d.Chain.Proofs()))
-	d.past, err = cluster.Open(config)
-	must(t, err)
-	must(t, d.past.Ready(t.Context()))
+	d.past = nodetest.Start(d.Deployment, cluster.Config{Dir: d.path("broker"), Now: d.now})
 	return d
 }
 

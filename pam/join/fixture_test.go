@@ -2,15 +2,9 @@ package join
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/rand"
-	"crypto/tls"
-	"io"
-	"log"
 	"log/slog"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,12 +20,9 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/server"
-	"pim-ssh/broker/server/mailbox"
+	"pim-ssh/broker/server/servertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
-	clusterstorage "pim-ssh/cluster/storage"
-	"pim-ssh/cluster/transport"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/uplinktest"
@@ -51,25 +42,17 @@ type site struct {
 func newSite(t *testing.T) *site {
 	t.Helper()
 	s := &site{t: t}
-	front := listen(t)
-	raft := listen(t)
+	front := servertest.Listen(t)
 	s.address = front.Addr().String()
 	s.Pools = brokertest.NewWithPools(t, func(doc *policy.Document) {
 		b1 := doc.Brokers["b1"]
 		b1.Address = s.address
 		doc.Brokers["b1"] = b1
 	})
-	dir := t.TempDir()
-	s.must(clusterstorage.Bootstrap(clusterstorage.Options{Name: "b1", Dir: dir, Now: brokertest.Now, Log: io.Discard}, s.Chain.Proofs()))
-	var err error
-	s.node, err = cluster.Open(cluster.Config{Name: "b1", Dir: dir, Now: brokertest.Now, Log: io.Discard,
-		Network: transport.Network{Listener: raft}})
-	s.must(err)
-	t.Cleanup(func() { s.node.Close() })
-	s.must(s.node.Ready(t.Context()))
-	s.broker = server.New(server.Config{Cluster: s.node, CA: s.CA, Now: brokertest.Now, Random: rand.Reader,
-		Log: slog.New(slog.DiscardHandler), Mailboxes: mailbox.Open(t.TempDir())})
-	s.serve(front, s.BrokerKey, func(w http.ResponseWriter, r *http.Request) {
+	b := servertest.Start(s.Deployment, brokertest.Now)
+	s.node = b.Node
+	s.broker = b.API
+	servertest.ServeHandler(t, front, s.BrokerKey, func(w http.ResponseWriter, r *http.Request) {
 		if lie := s.lie.Load(); lie != nil {
 			(*lie)(w, r)
 			return
@@ -77,24 +60,6 @@ func newSite(t *testing.T) *site {
 		s.broker.ServeHTTP(w, r)
 	})
 	return s
-}
-
-func listen(t *testing.T) net.Listener {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return listener
-}
-
-func (s *site) serve(listener net.Listener, key ed25519.PrivateKey, handle http.HandlerFunc) {
-	own, err := api.SelfSigned(rand.Reader, key)
-	s.must(err)
-	proxy := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handle, ErrorLog: log.New(io.Discard, "", 0)},
-		TLS: &tls.Config{Certificates: []tls.Certificate{own}}}
-	proxy.StartTLS()
-	s.t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
 }
 
 // answer has the proxy answer the requests whose method and path begin with a prefix.

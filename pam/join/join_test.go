@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/servertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/pool"
 	"pim-ssh/pam/storage"
@@ -138,10 +139,10 @@ func TestSomeoneInTheMiddleSeesOnlyThePolicy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	m := newMachine(t)
-	middle := listen(t)
+	middle := servertest.Listen(t)
 	line := s.add("db1")
 	key, _ := brokertest.PrivateKey(t)
-	s.serve(middle, key, func(w http.ResponseWriter, r *http.Request) {
+	servertest.ServeHandler(t, middle, key, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v1/policy" {
 			t.Errorf("the proxy received %s", r.URL)
 		}

@@ -12,7 +12,6 @@ import (
 	"encoding/pem"
 	"html"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"math/big"
@@ -34,12 +33,10 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
-	brokerserver "pim-ssh/broker/server"
+	"pim-ssh/broker/server/servertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/storage"
-	"pim-ssh/cluster/transport"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -130,25 +127,9 @@ func (s *site) background(run func(context.Context)) (stop func()) {
 }
 
 func (s *site) startBroker(listener net.Listener) {
-	dir := filepath.Join(s.t.TempDir(), "broker")
-	silent := slog.New(slog.DiscardHandler)
-	s.must(os.Mkdir(dir, 0o700))
-	s.must(storage.Bootstrap(storage.Options{Name: "b1", Dir: dir, Now: s.clock, Log: io.Discard}, s.Chain.Proofs()))
-	identity := must(api.SelfSigned(rand.Reader, s.BrokerKey))
-	front := brokerserver.NewListener(listener, api.ServerTLS(identity, func() []statement.Key { return nil }), silent)
-	node := must(cluster.Open(cluster.Config{Name: "b1", Dir: dir, Now: s.clock, Log: io.Discard,
-		Network: transport.Network{Listener: front.Raft()}}))
-	s.node = node
-	s.must(node.Ready(s.t.Context()))
-	b := brokerserver.New(brokerserver.Config{Cluster: node, CA: s.CA, Seeds: s.BrokerKey, Now: s.clock, Random: rand.Reader,
-		Log: silent, AuditLog: func(string) ([]byte, error) { return nil, fs.ErrNotExist }})
-	s.stopBroker = s.background(func(ctx context.Context) {
-		var parts sync.WaitGroup
-		parts.Go(func() { front.Run(ctx) })
-		parts.Go(func() { b.Serve(ctx, front.HTTP()) })
-		parts.Wait()
-		node.Close()
-	})
+	b := servertest.Start(s.Deployment, s.clock)
+	s.node = b.Node
+	s.stopBroker = b.Serve(listener)
 	s.brokers = must(api.NewClient(api.Config{Policy: s.Chain.Current()}))
 	s.t.Cleanup(s.brokers.Close)
 }
