@@ -46,7 +46,7 @@ func TestCheckConfigNamesEachMistakeWithItsLine(t *testing.T) {
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			path := writeConfig(t, c.text)
-			if said := hostd(t, 1, "check-config", path); !strings.Contains(said, path+c.want) {
+			if said := runHostd(t, 1, "check-config", path); !strings.Contains(said, path+c.want) {
 				t.Errorf("got %q, want %q", said, c.want)
 			}
 		})
@@ -74,7 +74,7 @@ func TestCheckConfigWorksWithoutRootAndWritesNothing(t *testing.T) {
 
 func TestCheckConfigRequiresOnlyANamedFileToExist(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "host.yaml")
-	if said := hostd(t, 1, "check-config", missing); !strings.Contains(said, "no such file") {
+	if said := runHostd(t, 1, "check-config", missing); !strings.Contains(said, "no such file") {
 		t.Errorf("got %q", said)
 	}
 	var said strings.Builder
@@ -132,7 +132,7 @@ func TestCheckConfigWarnsOfJoinedCommands(t *testing.T) {
 		"patterns":          "patterns:\n      - /usr/bin/ls *\n        /usr/bin/du *\n",
 	} {
 		path := writeConfig(t, "exempt:\n  - account: backup\n    "+list)
-		if said := hostd(t, 0, "check-config", path); !strings.Contains(said, path+":4:") {
+		if said := runHostd(t, 0, "check-config", path); !strings.Contains(said, path+":4:") {
 			t.Errorf("%s: got %q", mistake, said)
 		}
 	}

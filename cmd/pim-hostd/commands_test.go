@@ -20,9 +20,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// hostd runs pim-hostd, checks its exit code, and returns what it printed on both streams. Use it only for command
+// runHostd runs pim-hostd, checks its exit code, and returns what it printed on both streams. Use it only for command
 // lines that change nothing on this machine.
-func hostd(t *testing.T, exit int, args ...string) string {
+func runHostd(t *testing.T, exit int, args ...string) string {
 	t.Helper()
 	return wantExit(t, hostdCommand(args...), exit)
 }
@@ -41,9 +41,9 @@ func wantExit(t *testing.T, cmd *exec.Cmd, exit int) string {
 }
 
 func TestEachCommandHasHelpWithAnExample(t *testing.T) {
-	all := hostd(t, 0, "--help")
+	all := runHostd(t, 0, "--help")
 	for _, c := range commandLine().Commands {
-		help := hostd(t, 0, "help", c.Name)
+		help := runHostd(t, 0, "help", c.Name)
 		_, example, _ := strings.Cut(help, "\nExamples:\n")
 		if c.Long == "" || len(c.Short) > 70 || !strings.Contains(example, "pim-hostd "+c.Name) {
 			t.Errorf("%s requires a description, a short summary and an example:\n%s", c.Name, help)
@@ -88,7 +88,7 @@ func TestCommandLine(t *testing.T) {
 		{"drilled --help", 0, "break-glass drill"},
 		{"drilled -bash:\x1b", 2, "each FAILURE must be one line"}, // not "unknown flag"
 	} {
-		if said := hostd(t, c.exit, strings.Fields(c.typed)...); !strings.Contains(said, c.says) {
+		if said := runHostd(t, c.exit, strings.Fields(c.typed)...); !strings.Contains(said, c.says) {
 			t.Errorf("%q: got %q, want %q", c.typed, said, c.says)
 		}
 	}

@@ -180,7 +180,7 @@ func findingsIn(out []byte) ([]finding.Finding, error) {
 }
 
 // checks returns the functions by which the agent notices that the host no longer enforces.
-func checks(boot func() time.Duration, repair func(context.Context) error) health.Checks {
+func checks(boot func() time.Duration) health.Checks {
 	changes := doctor.ChangeDetector{Platform: platform}
 	return health.Checks{
 		Fingerprint: changes.Fingerprint,
@@ -188,7 +188,6 @@ func checks(boot func() time.Duration, repair func(context.Context) error) healt
 		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
 		Rest:        (&restCheck{boot: boot, startedAt: boot()}).run,
 		// Trial and Access can share a unit name, because they never run at the same time.
-		Trial:  doctorInUnit("pim-hostd-holes", "--trial"),
-		Repair: repair,
+		Trial: doctorInUnit("pim-hostd-holes", "--trial"),
 	}
 }

@@ -39,7 +39,7 @@ func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
 		{one[:20], "1", 0, "cannot parse"},
 	} {
 		h.unitEnds("pim-hostd-holes", c.prints, c.code)
-		found, err := checks(new(hosttest.FakeClock).Boot, nil).Access(t.Context())
+		found, err := checks(new(hosttest.FakeClock).Boot).Access(t.Context())
 		h.want(err, c.says)
 		if len(found) != c.findings {
 			t.Errorf("%+v: got %+v", c, found)
@@ -50,7 +50,7 @@ func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
 	}
 	h.write("/run/systemd/transient/pim-hostd-holes.service", "")
 	h.block(platform.Programs.SystemdRun)
-	_, err := checks(new(hosttest.FakeClock).Boot, nil).Access(t.Context())
+	_, err := checks(new(hosttest.FakeClock).Boot).Access(t.Context())
 	h.want(err, "permission denied")
 	if calls := h.calls(); !strings.Contains(calls, "systemctl stop pim-hostd-holes.service") {
 		t.Errorf("the run of an earlier agent was not stopped:\n%s", calls)
@@ -65,7 +65,7 @@ func TestEachFullRoundComparesThePackage(t *testing.T) {
 	h.tool("systemd-run", `case "$*" in *--no-package*) id='{"id":"linger"}' ;; esac; `+
 		`echo "{\"findings\":[$id]}" >>`+runDir+"/pim-hostd-doctor.out")
 	var clock hosttest.FakeClock
-	rest := checks(clock.Boot, nil).Rest
+	rest := checks(clock.Boot).Rest
 	for i, compares := range []bool{true, false, true, false} { // the first check of each hour
 		found, err := rest(t.Context())
 		h.must(err)

@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/accounts"
@@ -30,6 +28,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/hostd"
 	"pim-ssh/pam/recording/protocol"
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
@@ -153,67 +152,47 @@ func run(ctx context.Context) error {
 	if err != nil {
 		log.Error("cannot listen for pim-record; sessions are not recorded", "error", err)
 	}
-	sealer, err := sealing.New(sealing.Config{
-		Host:     l,
-		Identity: l.Enrolment().Identity,
+	var parts hostd.Config
+	parts.Sealer = sealing.Config{
 		AgentDir: m.agentDir,
 		Socket:   recorders,
 		BootID:   m.bootID,
 		Clock:    clocks,
 		Log:      log,
-	})
-	if err != nil {
-		return err
 	}
 
-	breakglass := breakglassFiles
-	breakglass.Logs = sealer.BreakglassLogs
-	reporter, err := report.New(report.Config{
-		Host:              l,
-		Identity:          l.Enrolment().Identity,
+	parts.Reporter = report.Config{
 		AgentDir:          m.agentDir,
 		Clock:             clocks,
 		Log:               log,
 		RunDir:            runDir,
 		SudoLog:           tools.Log,
-		BreakglassFiles:   breakglass,
+		BreakglassFiles:   breakglassFiles,
 		BootID:            m.bootID,
 		RefusedCustodians: new(refusedLogins).read,
 		BreakglassWatch:   new(filewatch.Watch),
 		Scan:              scanInUnit,
 		Lookup:            m.users.Lookup,
-		Accepted:          func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) },
-	})
-	if err != nil {
-		return err
 	}
-	defer reporter.Close()
 
 	hostKeys := hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
-	follower := follow.New(follow.Config{
-		Ledger:    l,
+	parts.Follower = follow.Config{
 		AgentDir:  m.agentDir,
-		Reports:   reporter,
-		Pieces:    sealer,
 		Uplink:    config.uplink(),
 		Broker:    config.Broker,
 		MachineID: m.id,
 		HostKeys:  hostKeys.Read,
 		Clock:     clocks,
 		Log:       log,
-	})
+	}
 
 	programs := platform.Programs
 	exempt := newExemptions(configFile, lastConfig, log)
-	a, err := agent.New(ctx, agent.Config{
-		Ledger:     l,
-		AgentDir:   m.agentDir,
-		Observer:   observers{reporter, sealer},
-		Recorder:   sealer,
-		Connection: follower,
-		Tools:      tools,
-		Clock:      clocks,
-		Log:        log,
+	parts.Agent = agent.Config{
+		AgentDir: m.agentDir,
+		Tools:    tools,
+		Clock:    clocks,
+		Log:      log,
 		Units: expiry.Systemd{
 			Hierarchies: m.cgroups,
 			Monotonic:   clockOf(unix.CLOCK_MONOTONIC),
@@ -242,40 +221,40 @@ func run(ctx context.Context) error {
 		ApplyPolicy:       reapply,
 		OwnAccounts:       ownAccounts{accounts.Machine},
 		NameServiceHangs:  m.users.NameServiceHangs,
-		StateChanged:      follower.Connected(),
 		Watchdog:          func() { notify(log, daemon.SdNotifyWatchdog) },
-	})
-	if err != nil {
-		return err
 	}
 
-	monitor := health.New(health.Config{
-		Agent:   a,
-		Reports: reporter,
-		Checks:  checks(clocks.Boot, a.RepairEtc),
-		Publish: follower.Publish,
-		Changed: follower.Connected(),
+	parts.Monitor = health.Config{
+		Checks:  checks(clocks.Boot),
 		Clock:   clocks,
 		Log:     log,
 		RunDir:  runDir,
 		Version: version,
-	})
-	scrape := func() link.Metrics { return scrapeAgent(a, reporter.Stats(), sealer.Stats(), monitor.State()) }
+	}
+
+	d, err := hostd.New(ctx, l, parts)
+	if err != nil {
+		return err
+	}
+	defer d.Reporter.Close()
+
+	scrape := func() link.Metrics {
+		return scrapeAgent(d.Agent, d.Reporter.Stats(), d.Sealer.Stats(), d.Monitor.State())
+	}
 	go serveMetrics(ctx, scrape, config.Metrics, log)
 
 	sockets, err := listen(log)
 	if err != nil {
 		return err
 	}
-	sockets.Status = monitor.Status
 
-	tasks := []func(context.Context){follower.Run, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
+	tasks := []func(context.Context){d.Follower.Run}
 	go m.users.ProbeNameService(ctx)
 	asks, err := sudorequest.Listen(askSocket)
 	if err != nil {
 		log.Error("cannot listen for pim-ssh sudo; grants still work", "error", err)
 	} else {
-		server := sudorequest.New(sudorequest.Config{Agent: a, Report: reporter.Put, Clock: clocks, Random: random, Log: log})
+		server := sudorequest.New(sudorequest.Config{Agent: d.Agent, Report: d.Reporter.Put, Clock: clocks, Random: random, Log: log})
 		tasks = append(tasks, func(ctx context.Context) { server.Serve(ctx, asks) })
 	}
 
@@ -283,34 +262,14 @@ func run(ctx context.Context) error {
 	signal.Notify(reload, syscall.SIGHUP)
 	go func() {
 		for range reload {
-			a.Reload()
+			d.Agent.Reload()
 		}
 	}()
 
 	notify(log, daemon.SdNotifyReady)
 	log.Info("serving", "host", l.Host().Name, "enforcing", l.IsEnforcing())
-	// Reporting outlives ctx, so that the agent's last decisions are still reported.
-	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
-	var reports sync.WaitGroup
-	reports.Go(func() { reporter.Run(reporting, a) })
-	reports.Go(func() { sealer.Run(reporting, a, reporter) })
-	defer sendLastReports(follower, log)
-	defer reports.Wait()
-	defer stopReporting()
-	return a.Run(ctx, sockets, tasks...)
-}
-
-// observers passes the agent's events to the reporter. It also tells the recording sealer which sessions should have a
-// recording.
-type observers struct {
-	*report.Reporter
-	sealer *sealing.Sealer
-}
-
-// SessionOpened notifies both the reporter and the sealer.
-func (o observers) SessionOpened(s system.Session) {
-	o.Reporter.SessionOpened(s)
-	o.sealer.SessionOpened(s)
+	defer sendLastReports(d.Follower, log)
+	return d.Run(ctx, sockets, tasks...)
 }
 
 // machine holds the facts about this host that run reads once, at startup.

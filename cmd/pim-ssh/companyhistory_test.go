@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"pim-ssh/broker/policy"
@@ -15,8 +14,6 @@ import (
 	"pim-ssh/packaging/wait"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
-	"pim-ssh/pam/report"
-	"pim-ssh/pam/system"
 )
 
 // history is what really happened in the company. Nothing in it comes from the audit log.
@@ -154,17 +151,6 @@ func init() {
 	}
 }
 
-// logoutCounter counts the ends of sessions that it passes on to a host's reporter.
-type logoutCounter struct {
-	*report.Reporter
-	count *atomic.Int64
-}
-
-func (l logoutCounter) SessionClosed(s system.Session) {
-	l.Reporter.SessionClosed(s)
-	l.count.Add(1)
-}
-
 // openSession starts a session as sshd's PAM module does, and logs out.
 func (c *company) openSession(a access) {
 	sshd := hosttest.NewCaller(c.t, 0, 0)
@@ -178,12 +164,16 @@ func (c *company) openSession(a access) {
 	grant.logins = append(grant.logins, a.host.name)
 
 	// The agent must notice the logout before the clocks move.
-	earlier := a.host.logouts.Load()
 	sshd.Kill()
+	wake := a.host.ledger.Changed()
 	wait.For(c.t, "the end of the session", func() bool {
-		a.host.ledger.Changed().Set()
-		return a.host.logouts.Load() > earlier
+		wake.Set()
+		return len(a.host.agent.Sessions()) == 0
 	})
+
+	// The agent's loop reports a session just after removing it, and takes the next wake-up only after that.
+	wake.Set()
+	wait.For(c.t, "the report of the session's end", func() bool { return len(wake) == 0 })
 	a.host.reporter.Flush()
 }
 

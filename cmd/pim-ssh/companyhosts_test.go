@@ -16,13 +16,11 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
@@ -33,11 +31,13 @@ import (
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"
+	"pim-ssh/pam/hostd"
 	"pim-ssh/pam/hosttest"
 	hostjoin "pim-ssh/pam/join"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/pool"
 	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
@@ -61,9 +61,9 @@ type companyHost struct {
 	reported    []period    // when it certainly delivered a report
 	heldSession *realAccess // at its console while it was offline
 	isOnline    bool
-	logouts     atomic.Int64
 	isClone     bool
 	ledger      *ledger.Ledger
+	agent       *agent.Agent
 	reporter    *report.Reporter
 	follower    *hostfollow.Follower
 	disconnect  func()
@@ -171,64 +171,78 @@ func (h *companyHost) clocks() clock.Clock {
 	return clocks
 }
 
-// start wires an agent as pim-hostd does.
+// start runs the host's agent, and connects it to the brokers.
 func (h *companyHost) start() {
 	c := h.c
 	agentDir := h.AgentDir()
-	clocks := h.Clock.Clock()
-	log := h.Log.Logger()
-	runDir := h.Dir + "/run"
-	l, err := ledger.Open(ledger.Config{AgentDir: agentDir, RunDir: runDir, EnforcingDir: h.Dir + "/enforcing", MachineID: h.id(),
-		BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader, Log: log, KeyFetcher: h.KeyFetcher()})
+	l, err := ledger.Open(ledger.Config{AgentDir: agentDir, RunDir: h.Dir + "/run", EnforcingDir: h.Dir + "/enforcing",
+		MachineID: h.id(), BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: h.Clock.Clock(), Random: rand.Reader,
+		Log: h.Log.Logger(), KeyFetcher: h.KeyFetcher()})
 	c.must(err)
-	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, AgentDir: agentDir, Clock: h.clocks(), Log: log,
-		BootID: h.BootID, Lookup: hosttest.LookupUID, Accepted: func() []hostprivileges.Privilege { return nil },
-		Scan: func(context.Context) (privileges.Scan, error) { return privileges.Scan{}, nil }})
+	daemon, err := hostd.New(c.t.Context(), l, h.daemonConfig(l, agentDir))
 	c.must(err)
-	follower := hostfollow.New(hostfollow.Config{Ledger: l, AgentDir: agentDir, Reports: reporter, Uplink: h.uplink,
-		MachineID: h.id(), HostKeys: h.hostKeys, Clock: h.clocks(), Log: log})
-	ownProcs, err := agent.OwnProcs(h.Units.Trees)
-	c.must(err)
-	a, err := agent.New(c.t.Context(), agent.Config{Ledger: l, AgentDir: agentDir, Connection: follower,
-		Observer: logoutCounter{reporter, &h.logouts},
-		Units:    h.Units, Names: h.NameService(), Clock: clocks, Log: log, RunDir: runDir, BootID: h.BootID, OwnProcs: ownProcs,
-		Tools:  sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers", Sudoers: h.Dir + "/sudoers"},
-		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return nil }, StateChanged: follower.Connected()})
-	c.must(err)
-	monitor := health.New(health.Config{Agent: a, Reports: reporter, Publish: follower.Publish, Changed: follower.Connected(),
-		Clock: clocks, Log: log, RunDir: runDir, Version: "0.5.0", Checks: health.Checks{ // there is no /etc to check
-			Fingerprint: func() string { return "" },
-			Rest: func(context.Context) ([]finding.Finding, error) {
-				return doctor.CheckAddresses(doctor.HostState{Chain: l.Snapshot().Chain, Host: l.Host(), AgentDir: h.Dir + "/host",
-					Addresses: l.Enrolment().TokenBody.Addresses}, []netip.Addr{netip.MustParseAddr(h.address)}), nil
-			}}})
 	sockets, err := agent.ListenOwn(h.Dir+"/pam", h.Dir+"/principals", 0)
 	c.must(err)
 
 	serving, stopServing := context.WithCancel(context.Background())
-	reporting, stopReporting := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { reporter.Run(reporting, a) })
 	running.Go(func() {
-		defer stopReporting()
-		if err := a.Run(serving, sockets, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }); err != nil {
+		if err := daemon.Run(serving, sockets); err != nil {
 			c.t.Error(err)
 		}
 	})
 	h.ledger = l
-	h.reporter = reporter
-	h.follower = follower
+	h.agent = daemon.Agent
+	h.reporter = daemon.Reporter
+	h.follower = daemon.Follower
 	h.isOnline = true
 	h.connect()
+
 	h.stop = sync.OnceFunc(func() {
 		h.disconnect()
 		stopServing()
 		running.Wait()
-		reporter.Close()
+		daemon.Reporter.Close()
 		l.Close()
 		h.isOnline = false
 	})
 	c.t.Cleanup(h.stop)
+}
+
+// daemonConfig describes a machine that has no /etc to write, check or scan.
+func (h *companyHost) daemonConfig(l *ledger.Ledger, agentDir *storage.AgentDir) hostd.Config {
+	clocks := h.Clock.Clock()
+	log := h.Log.Logger()
+	runDir := h.Dir + "/run"
+	ownProcs, err := agent.OwnProcs(h.Units.Trees)
+	h.c.must(err)
+	checkAddresses := func(context.Context) ([]finding.Finding, error) {
+		state := doctor.HostState{Chain: l.Snapshot().Chain, Host: l.Host(), AgentDir: h.Dir + "/host",
+			Addresses: l.Enrolment().TokenBody.Addresses}
+		return doctor.CheckAddresses(state, []netip.Addr{netip.MustParseAddr(h.address)}), nil
+	}
+
+	return hostd.Config{
+		Sealer: sealing.Config{AgentDir: agentDir, BootID: h.BootID, Clock: clocks, Log: log},
+		Reporter: report.Config{
+			AgentDir: agentDir, Clock: h.clocks(), Log: log, BootID: h.BootID, Lookup: hosttest.LookupUID,
+			Scan: func(context.Context) (privileges.Scan, error) { return privileges.Scan{}, nil },
+		},
+		Follower: hostfollow.Config{
+			AgentDir: agentDir, Uplink: h.uplink, MachineID: h.id(), HostKeys: h.hostKeys, Clock: h.clocks(), Log: log,
+		},
+		Agent: agent.Config{
+			AgentDir: agentDir, Units: h.Units, Names: h.NameService(), Clock: clocks, Log: log,
+			RunDir: runDir, BootID: h.BootID, OwnProcs: ownProcs, Lookup: hosttest.LookupUID,
+			Tools:       sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers", Sudoers: h.Dir + "/sudoers"},
+			Exempt:      func() []statement.Account { return nil },
+			ApplyPolicy: func(context.Context) error { return nil },
+		},
+		Monitor: health.Config{
+			Clock: clocks, Log: log, RunDir: runDir, Version: "0.5.0",
+			Checks: health.Checks{Fingerprint: func() string { return "" }, Rest: checkAddresses},
+		},
+	}
 }
 
 func (h *companyHost) connect() {

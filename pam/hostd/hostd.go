@@ -1,0 +1,105 @@
+// Package hostd connects the parts of a running host agent to each other, and runs them. It decides nothing and knows no
+// paths: pim-hostd passes in those of the real machine, and tests those of a simulated one.
+package hostd
+
+import (
+	"context"
+	"sync"
+
+	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/pam/agent"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/health"
+	"pim-ssh/pam/recording/sealing"
+	"pim-ssh/pam/report"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/uplink/follow"
+)
+
+// Config says what each part needs from the machine. New sets the fields that refer to the ledger or to another part.
+type Config struct {
+	Sealer   sealing.Config
+	Reporter report.Config
+	Follower follow.Config
+	Agent    agent.Config
+	Monitor  health.Config
+}
+
+// Daemon is an agent with the parts that work beside it. Only the agent and its ledger decide access.
+type Daemon struct {
+	Sealer   *sealing.Sealer
+	Reporter *report.Reporter
+	Follower *follow.Follower
+	Agent    *agent.Agent
+	Monitor  *health.Monitor
+}
+
+// New creates the parts and connects them. The caller must close the Reporter, before it closes the ledger.
+func New(ctx context.Context, l *ledger.Ledger, c Config) (*Daemon, error) {
+	c.Sealer.Host = l
+	c.Sealer.Identity = l.Enrolment().Identity
+	sealer, err := sealing.New(c.Sealer)
+	if err != nil {
+		return nil, err
+	}
+
+	c.Reporter.Host = l
+	c.Reporter.Identity = l.Enrolment().Identity
+	c.Reporter.BreakglassFiles.Logs = sealer.BreakglassLogs
+	c.Reporter.Accepted = func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }
+	reporter, err := report.New(c.Reporter)
+	if err != nil {
+		return nil, err
+	}
+
+	c.Follower.Ledger = l
+	c.Follower.Reports = reporter
+	c.Follower.Pieces = sealer
+	follower := follow.New(c.Follower)
+
+	c.Agent.Ledger = l
+	c.Agent.Observer = observers{reporter, sealer}
+	c.Agent.Recorder = sealer
+	c.Agent.Connection = follower
+	c.Agent.StateChanged = follower.Connected()
+	a, err := agent.New(ctx, c.Agent)
+	if err != nil {
+		reporter.Close()
+		return nil, err
+	}
+
+	c.Monitor.Agent = a
+	c.Monitor.Reports = reporter
+	c.Monitor.Checks.Repair = a.RepairEtc
+	c.Monitor.Publish = follower.Publish
+	c.Monitor.Changed = follower.Connected()
+	return &Daemon{sealer, reporter, follower, a, health.New(c.Monitor)}, nil
+}
+
+// Run answers on the sockets until ctx ends. Meanwhile it runs the tasks, and all parts except the Follower: the caller
+// decides when the host is connected to brokers.
+func (d *Daemon) Run(ctx context.Context, sockets agent.Sockets, tasks ...func(context.Context)) error {
+	// The reporter and the sealer stop after the agent, so that its last answers are reported too.
+	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
+	var reports sync.WaitGroup
+	reports.Go(func() { d.Reporter.Run(reporting, d.Agent) })
+	reports.Go(func() { d.Sealer.Run(reporting, d.Agent, d.Reporter) })
+	defer reports.Wait()
+	defer stopReporting()
+
+	sockets.Status = d.Monitor.Status
+	tasks = append(tasks, d.Monitor.Run, func(ctx context.Context) { d.Reporter.Watch(ctx, d.Agent) })
+	return d.Agent.Run(ctx, sockets, tasks...)
+}
+
+// observers passes the agent's events to the reporter. It also tells the recording sealer which sessions should have a
+// recording.
+type observers struct {
+	*report.Reporter
+	sealer *sealing.Sealer
+}
+
+func (o observers) SessionOpened(s system.Session) {
+	o.Reporter.SessionOpened(s)
+	o.sealer.SessionOpened(s)
+}
