@@ -50,9 +50,6 @@ const (
 // collect garbage many times a second.
 const heapFloor = 32 << 20
 
-// clock returns the system time.
-func clock() statement.Time { return statement.TimeOf(time.Now()) }
-
 // runCommand serves until it is stopped, or until the node fails.
 func runCommand(flags *flag.FlagSet) program.Action {
 	file := configFlag(flags)

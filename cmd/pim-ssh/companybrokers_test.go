@@ -3,8 +3,6 @@
 package main
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -19,8 +17,6 @@ import (
 	"testing"
 	"unsafe"
 
-	"github.com/go-json-experiment/json"
-
 	"pim-ssh/packaging/testcache"
 	"pim-ssh/pam/hosttest"
 )
@@ -30,22 +26,12 @@ func brokerWithCompanyClock(t *testing.T) string {
 	if built := os.Getenv("COMPANY_BROKER"); built != "" {
 		return built
 	}
-	dir := t.TempDir()
-	wiring, unread := os.ReadFile("../pim-brokerd/wire.go")
-	overlay, unwritten := json.Marshal(map[string]map[string]string{"Replace": {
-		"../pim-brokerd/wire.go":         dir + "/wire.go",
-		"../pim-brokerd/companyclock.go": "testdata/company/clock.go.txt",
-	}})
-	err := errors.Join(unread, unwritten, testcache.Module(), os.WriteFile(dir+"/overlay", overlay, 0o600),
-		os.WriteFile(dir+"/wire.go", bytes.ReplaceAll(wiring, []byte("time.Now()"), []byte("companyTime()")), 0o600))
-	if err != nil {
+	program := t.TempDir() + "/pim-brokerd"
+	build := testcache.Build{Overlay: map[string]string{"../pim-brokerd/clock.go": "testdata/company/clock.go.txt"}}
+	if err := build.Compile(program, "pim-ssh/cmd/pim-brokerd"); err != nil {
 		t.Fatal(err)
 	}
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-overlay", dir+"/overlay", "-o", dir, "../pim-brokerd")
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	return dir + "/pim-brokerd"
+	return program
 }
 
 // shareClock maps the file from which a broker reads how far its clock has been moved.
