@@ -101,7 +101,7 @@ var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/broker
 	"broker/brokertest/fleet", "broker/brokertest/logtest", "broker/brokertest/proxytest", "broker/brokertest/topictest",
 	"pam/hosttest/mounttest", "pam/hosttest/enroltest", "broker/brokertest/model",
 	"pam/hosttest/lyingbrokers", "pam/hosttest/ostest", "broker/brokertest/soak", "cmd/internal/hinttest",
-	"packaging/wait", "cluster/nodetest", "broker/server/servertest"}
+	"broker/audit/archive/store/s3test", "packaging/wait", "cluster/nodetest", "broker/server/servertest"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}

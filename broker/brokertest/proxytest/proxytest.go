@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pim-ssh/packaging/wait"
 )
 
 // Password is the password of the proxy's user.
@@ -62,18 +64,12 @@ func Start(t testing.TB, settings ...string) Proxy {
 	}
 	t.Cleanup(stop)
 
-	deadline := time.After(time.Minute)
-	again := time.Tick(10 * time.Millisecond)
-	for {
+	check(wait.Retry(time.Minute, func() error {
 		conn, err := net.Dial("tcp", address.String())
 		if err == nil {
 			conn.Close()
-			return Proxy{Address: address.String(), URL: fmt.Sprintf("http://pim:%s@%s", Password, address), Stop: stop}
 		}
-		select {
-		case <-deadline:
-			check(err)
-		case <-again:
-		}
-	}
+		return err
+	}))
+	return Proxy{Address: address.String(), URL: fmt.Sprintf("http://pim:%s@%s", Password, address), Stop: stop}
 }

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
@@ -19,6 +18,8 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"pim-ssh/packaging/wait"
 )
 
 // The widths at which pages are tested, in CSS pixels.
@@ -204,14 +205,13 @@ func (tab *Tab) Text() string {
 func (tab *Tab) Wait(expression string) {
 	tab.t.Helper()
 	holds := chromedp.Evaluate[bool](`document.readyState == "complete" && !!(` + expression + `)`)
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		ok, err := try(tab, holds)
-		if ok {
-			return
-		}
-		if time.Now().After(end) {
-			tab.fail("waiting for "+expression, err)
-		}
+	var err error
+	isTrue := func() (ok bool) {
+		ok, err = try(tab, holds)
+		return ok
+	}
+	if !wait.Poll(patience, isTrue) {
+		tab.fail("waiting for "+expression, err)
 	}
 }
 
