@@ -126,8 +126,7 @@ func writeSnapshot(dir string, state *fsm.State) error {
 	var last raft.Log
 	index, indexErr := store.LastIndex()
 	snapshots, openErr := storage.OpenSnapshots(dir, &storage.FailStop{}, io.Discard)
-	data, err := fsm.EncodeState(state)
-	if err := errors.Join(indexErr, openErr, err, store.GetLog(index, &last)); err != nil {
+	if err := errors.Join(indexErr, openErr, store.GetLog(index, &last)); err != nil {
 		return err
 	}
 	_, transport := raft.NewInmemTransport("b1")
@@ -136,7 +135,7 @@ func writeSnapshot(dir string, state *fsm.State) error {
 	if err != nil {
 		return err
 	}
-	_, err = sink.Write(data)
+	err = state.Freeze().Encode(sink)
 	return errors.Join(err, sink.Close(), store.DeleteRange(1, index-1))
 }
 
