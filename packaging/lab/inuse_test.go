@@ -157,11 +157,12 @@ func (s fullLab) missingAccountIsNamed(t *testing.T) {
 	wantWords(t, said.Out+said.Err, "no such account", "own_account")
 }
 
-// The agent's lookup of the group waits until the login has begun, as it might on a busy machine.
+// The agent's lookup of the group is slower than a login, as it might be on a busy machine. It must stay well within
+// system.AgentTimeout, after which the agent opens the grant without the group.
 func (s fullLab) firstLoginHasItsGroup(t *testing.T) {
 	s.sh(t, "web1", `cp /usr/bin/getent /usr/bin/getent.real; cat >/usr/bin/getent.new <<'END'
 #!/bin/sh
-case "$*" in *group*adm*) until pgrep -f '^sshd: erin' >/dev/null; do sleep 0.1; done; sleep 0.7; esac
+case "$*" in *group*adm*) sleep 0.8; esac
 exec getent.real "$@"
 END
 chmod +x /usr/bin/getent.new; mv /usr/bin/getent.new /usr/bin/getent`)
