@@ -95,7 +95,7 @@ func tellCoverage(env *cli.Env, s *reader.Selection) {
 	TellPeriod(env, s.Covered())
 	restores, _ := s.Restores() // listing the events made the same lookup and reported any error
 	for _, gap := range restores {
-		env.Term.Warn("%s; pim-ssh audit grants also checks the hosts' reports", gap)
+		env.Term.Warn("%s; to check the hosts too, run: pim-ssh audit grants", gap)
 	}
 }
 
