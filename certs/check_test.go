@@ -144,7 +144,8 @@ func TestCertificateIsCheckedAgainstWhatIsWanted(t *testing.T) {
 		want string
 	}{
 		"an extension that the role permits": {ca, func(w *certs.Want, c *ssh.Certificate) {
-			w.Extensions, c.Extensions["permit-port-forwarding"] = []string{"permit-port-forwarding"}, ""
+			w.Extensions = []string{"permit-port-forwarding"}
+			c.Extensions["permit-port-forwarding"] = ""
 		}, "<nil>"},
 		"a CA in a security key": {securityKey, func(w *certs.Want, _ *ssh.Certificate) {
 			w.CAs = []statement.Key{signtest.Public(securityKey)}

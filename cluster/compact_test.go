@@ -64,11 +64,15 @@ func (h *busyHost) batch(runs int) statement.Proof {
 		opened := r
 		ran := r
 		closed := r
-		opened.What, ran.What, ran.Command, closed.What = statement.SessionOpened, statement.CommandRan, command, statement.SessionClosed
+		ran.Command = command
+		opened.What = statement.SessionOpened
+		ran.What = statement.CommandRan
+		closed.What = statement.SessionClosed
 		reports = append(reports, opened, ran, closed)
 	}
 	h.sequence++
-	reports[0].Head, reports[0].Sequence = h.world.Head(statement.KindReport, ""), h.sequence
+	reports[0].Head = h.world.Head(statement.KindReport, "")
+	reports[0].Sequence = h.sequence
 	reports[0].Host = "web1"
 	proof, err := statement.Sign(brokertest.Batch(reports...), h.key)
 	if err != nil {

@@ -414,7 +414,8 @@ func (w *randomWalk) changePolicy(*rapid.T) {
 	p := w.signRevision(changeRole(statement.RoleName(name), func(r *policy.Role) {
 		r.Approvals = policy.Approvals{Count: role.Parts[0].Count, From: typed[policy.Name](approvers)}
 		r.Eligible = typed[policy.Name](eligible)
-		r.Longest, r.Default = statement.Seconds(role.Longest), min(r.Default, statement.Seconds(role.Longest))
+		r.Longest = statement.Seconds(role.Longest)
+		r.Default = min(r.Default, statement.Seconds(role.Longest))
 	}))
 	d, err := w.file(p)
 	if err != nil {

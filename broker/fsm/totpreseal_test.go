@@ -42,7 +42,9 @@ func TestResealReplacesOnlyTheSeedInForce(t *testing.T) {
 	empty := dep.resealed("bob")
 	large := dep.resealed("bob")
 	other := dep.resealed("bob")
-	empty.Sealed, large.Sealed, other.Was = nil, make([]byte, statement.MaxSealed+1), statement.HashOf([]byte("other"))
+	other.Was = statement.HashOf([]byte("other"))
+	empty.Sealed = nil
+	large.Sealed = make([]byte, statement.MaxSealed+1)
 	dep.accept(dep.signFactorReset("dave", "alice"))
 	for sentence, seed := range map[string]event.ResealedSeed{
 		"one that was reset meanwhile":       alices,

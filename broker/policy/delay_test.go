@@ -85,7 +85,8 @@ func TestThreatARemovalThatGivesPowerWaits(t *testing.T) {
 		"an alert setting":             func(d *Document) { d.Alerts = nil },
 		"a required approver":          inRoot(func(r *Role) { r.And = nil }),
 		"an approver moves to another part": inRoot(func(r *Role) {
-			r.Approvals.From, r.And[0].From = []Name{"approvers", "dave"}, []Name{"frank"}
+			r.Approvals.From = []Name{"approvers", "dave"}
+			r.And[0].From = []Name{"frank"}
 		}),
 		"MFA":                         inRoot(func(r *Role) { r.Factors = Factors{} }),
 		"the end of an eligibility":   inRoot(func(r *Role) { r.Dated[1].Until = 0 }),

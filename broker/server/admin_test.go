@@ -32,7 +32,8 @@ func TestAnAuditorOutsideAWindowReadsNoMoreThanAnyUserOnAnyRoute(t *testing.T) {
 	m := newAccessTable(t)
 	frank := m.person("frank", "auditor")
 	mallory := m.person("mallory", "mallory")
-	frank.peers, mallory.peers = m.broker.peersWithKey(nil), m.broker.peersWithKey(nil)
+	frank.peers = m.broker.peersWithKey(nil)
+	mallory.peers = m.broker.peersWithKey(nil)
 	permanent := map[string]string{}
 	for _, route := range api.Routes() {
 		permanent[route.Pattern] = m.call(route, frank)

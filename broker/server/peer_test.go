@@ -35,7 +35,10 @@ func (d *unsureLeader) ReadLinearizableAsLeader(ctx context.Context, fn func(*fs
 // A leader may need the very broker that asks before it can be sure to lead.
 func TestPeerSumNeedsNoLeader(t *testing.T) {
 	d := &unsureLeader{}
-	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { d.s, server.peer = server, d })
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
+		d.s = server
+		server.peer = d
+	})
 	own, err := api.SelfSigned(rand.Reader, s.deployment.BrokerKey)
 	s.must(err)
 	peers := api.NewPeers(&own)

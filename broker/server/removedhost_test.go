@@ -102,7 +102,8 @@ func (c *blockedEvents) Events(index uint64, limit int) ([][]byte, <-chan struct
 func TestNoBeatFollowsARemoval(t *testing.T) {
 	events := &blockedEvents{}
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
-		events.Cluster, server.cluster = server.cluster, events
+		events.Cluster = server.cluster
+		server.cluster = events
 	})
 	removal := s.removalOf("db1")
 	opened := make(chan struct{})

@@ -322,7 +322,10 @@ func (c *hostReads) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.St
 
 func TestOnlyHostsWaitInTheHostsQueue(t *testing.T) {
 	reads := &hostReads{}
-	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { reads.Cluster, server.cluster = server.cluster, reads })
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
+		reads.Cluster = server.cluster
+		server.cluster = reads
+	})
 	after := s.events() - 1
 	s.grant("alice", "web-deploy", "web1", brokertest.Key(t))
 	queued := func(client *api.Client) bool {
@@ -406,7 +409,8 @@ func (c *laggingCluster) Events(index uint64, limit int) ([][]byte, <-chan struc
 func TestBeatComesAfterAcknowledgedEvents(t *testing.T) {
 	behind := &laggingCluster{}
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
-		behind.Cluster, server.cluster = server.cluster, behind
+		behind.Cluster = server.cluster
+		server.cluster = behind
 	})
 	grant := s.grant("alice", "web-deploy", "web1", s.deployment.Keys["alice"])
 	before := s.events() - 1

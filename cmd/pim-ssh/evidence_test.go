@@ -45,7 +45,9 @@ func (s *script) useGrant(ts *testscript.TestScript, _ bool, args []string) {
 	opened := session
 	recorded := session
 	closed := session
-	opened.What, recorded.What, closed.What = statement.SessionOpened, statement.SessionRecorded, statement.SessionClosed
+	opened.What = statement.SessionOpened
+	recorded.What = statement.SessionRecorded
+	closed.What = statement.SessionClosed
 	recorded.Anchor = &statement.Anchor{ID: id, Pieces: 1, Newest: piece.Proof.Hash(), Last: true}
 	for _, r := range []statement.Report{opened, recorded, closed, ended} {
 		ts.Check(host.report(r))

@@ -75,7 +75,10 @@ func newDeployment(t testing.TB, edit func(*policy.Document)) *deployment {
 		bob := doc.People["bob"]
 		db := doc.Roles["db-admin"]
 		root := doc.Roles["root"]
-		doc.Page, bob.Passkeys, db.Passkeys, root.Passkeys = pageOrigin, []statement.Key{d.passkey.Key}, 1, 1
+		doc.Page = pageOrigin
+		bob.Passkeys = []statement.Key{d.passkey.Key}
+		db.Passkeys = 1
+		root.Passkeys = 1
 		doc.People["bob"] = bob
 		doc.Roles["db-admin"] = db
 		doc.Roles["root"] = root

@@ -147,7 +147,8 @@ func upCloud(t *testing.T) *cloudLab {
 		})
 		return listener
 	}
-	s.cloud, s.github = issuertest.NewActionsOn(t, listen()), issuertest.NewActionsOn(t, listen())
+	s.cloud = issuertest.NewActionsOn(t, listen())
+	s.github = issuertest.NewActionsOn(t, listen())
 	listener := listen()
 	s.metadata = listener.Addr().String()
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -101,7 +101,8 @@ func (a roleDemands) scheduledStart(t *testing.T) {
 	erins := ""
 	retryLonger(t, 10*time.Second, func(lead time.Duration) bool {
 		at = brokertest.Now().Add(statement.Seconds(lead / time.Second))
-		alices, erins = begins("alice"), begins("erin")
+		alices = begins("alice")
+		erins = begins("erin")
 		if phase := a.showJSON(t, "alice", alices)["phase"]; early() && phase != "waiting" {
 			t.Errorf("before its start it is %v", phase)
 		}

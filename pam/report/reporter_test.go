@@ -50,7 +50,10 @@ func startReporter(m *hosttest.Machine, c Config) *reportingHost {
 		h.Reporter, err = New(c)
 		return h.Reporter, err
 	})
-	h.sudoRuns.agent, h.breakglass.agent, h.residue.agent, h.residue.escapes.agent = h.agent, h.agent, h.agent, h.agent
+	h.sudoRuns.agent = h.agent
+	h.breakglass.agent = h.agent
+	h.residue.agent = h.agent
+	h.residue.escapes.agent = h.agent
 	h.residue.escapes.proc = m.T.TempDir() // or it would report the sudo commands of other packages' tests
 	return h
 }

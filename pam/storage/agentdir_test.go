@@ -25,7 +25,8 @@ func openAgentDir(t testing.TB, dir string) *AgentDir {
 	t.Helper()
 	s, err := NewAgentDir(dir, slog.New(slog.DiscardHandler), time.Now)
 	must(t, err)
-	s.reads.Patience, s.writes.Patience = time.Minute, time.Minute
+	s.reads.Patience = time.Minute
+	s.writes.Patience = time.Minute
 	return s
 }
 

@@ -156,8 +156,15 @@ func TestAnAnswerNamesTheBrokersThatDoNotConfirmIt(t *testing.T) {
 		}, "tail-unconfirmed b3, index-unconfirmed b3"},
 		"one has no checkpoint": {func(logs []Log) { logs[1].Err = fs.ErrNotExist }, "broker-not-compared b2"},
 		"one has no index":      {func(logs []Log) { logs[1].index = noIndex }, ""},
-		"only one has an index": {func(logs []Log) { logs[1].index, logs[2].index = noIndex, noIndex }, "index-unconfirmed b1"},
-		"none has an index":     {func(logs []Log) { logs[0].index, logs[1].index, logs[2].index = noIndex, noIndex, noIndex }, ""},
+		"only one has an index": {func(logs []Log) {
+			logs[1].index = noIndex
+			logs[2].index = noIndex
+		}, "index-unconfirmed b1"},
+		"none has an index": {func(logs []Log) {
+			logs[0].index = noIndex
+			logs[1].index = noIndex
+			logs[2].index = noIndex
+		}, ""},
 		"all are older than the lookup of hosts": {func(logs []Log) {
 			for i, r := range logs {
 				logs[i].index = func(l summary.Lookup, from uint64) ([]uint64, error) {

@@ -17,7 +17,8 @@ import (
 func (a *accessCase) compareUnsignedChanges(h generate.Host, dossier broker.Dossier, g broker.Grant) error {
 	switch ended := (&broker.Ended{How: generate.Pick(a.Rand, broker.EndedByRevoke, "unknown"), At: g.Until}); {
 	case a.chance(3):
-		dossier.Ended, g.Ended = ended, ended
+		dossier.Ended = ended
+		g.Ended = ended
 		live := g.LiveOn(h.Under(a.d.Chain.Current()), g.From)
 		if err := a.agree("an ended grant", live, model.Ended); err != nil {
 			return err

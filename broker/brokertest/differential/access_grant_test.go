@@ -51,7 +51,8 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 		}
 		host := h.Under(doc)
 		modelHost := h.Model()
-		host.Restored, modelHost.Restored = restored, model.Time(restored)
+		host.Restored = restored
+		modelHost.Restored = model.Time(restored)
 		here := got.On(host)
 		if _, why := want.On(modelHost, max(want.From, model.Time(got.Newest))); why == model.OK ||
 			why == model.WrongHost {

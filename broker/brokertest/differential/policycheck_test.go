@@ -367,7 +367,8 @@ func (s *policySearch) searchOperator(by generate.Actor) exposure.OperatorKey {
 		_, err := s.d.Chain.Adopt(s.d.SignPolicy(doc, by.Key))
 		return err == nil
 	}
-	o.ChangesPolicy, o.StopsRevisions = signs(widened), signs(s.d.Chain.Stop(s.d.Chain.Deployment()))
+	o.ChangesPolicy = signs(widened)
+	o.StopsRevisions = signs(s.d.Chain.Stop(s.d.Chain.Deployment()))
 	s.countIf(map[string]bool{"operator: manages " + string(o.Manages): true, "operator: restores": o.Restores,
 		"operator: changes the policy": o.ChangesPolicy, "operator: stops revisions": o.StopsRevisions,
 		"operator: opens": o.Opens != nil, "operator: asks": o.Asks != nil, "operator: approves": o.Approves != nil})

@@ -127,7 +127,8 @@ var smallChanges = map[string]func(*policy.Document){
 		r.Approvals.From = r.Approvals.From[:1]
 	}),
 	"remove an approver from both parts": inTarget(func(r *policy.Role) {
-		r.Approvals.From, r.And[0].From = r.Approvals.From[:1], r.And[0].From[1:]
+		r.Approvals.From = r.Approvals.From[:1]
+		r.And[0].From = r.And[0].From[1:]
 	}),
 }
 

@@ -210,7 +210,9 @@ var unsafeChanges = map[string]func(*policy.Document){
 	"an untrusted provider is active": inTarget(func(r *policy.Role) { r.Active[0].Who = "corp:dev" }),
 	"an untrusted job is active":      inTarget(func(r *policy.Role) { r.Active[0].Who = "spare-job" }),
 	"an untrusted provider requests and approves": inTarget(func(r *policy.Role) {
-		r.Eligible[1], r.Approvals.From[1], r.And[0].From[0] = "corp:dev", "corp:leads", "corp:leads"
+		r.Eligible[1] = "corp:dev"
+		r.Approvals.From[1] = "corp:leads"
+		r.And[0].From[0] = "corp:leads"
 	}),
 	"an untrusted provider requests and is the fallback": inTarget(func(r *policy.Role) {
 		r.Dated[0].Who = "corp:dev"

@@ -112,7 +112,8 @@ func (s *story) sudoUnder(login broker.GrantID) {
 	for i := range s.reports {
 		s.reports[i].Sequence = uint64(i + 1)
 		if i < 5 {
-			s.reports[i].Service, s.reports[i].Account = "sudo", "root"
+			s.reports[i].Service = "sudo"
+			s.reports[i].Account = "root"
 		}
 	}
 }
@@ -131,7 +132,9 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 		s.sudoUnder(login)
 		opened := s.reports[0]
 		anchor := s.reports[3]
-		opened.Sequence, anchor.Sequence, anchor.Anchor = 7, 8, &statement.Anchor{ID: "b" + firstID[1:], Last: true}
+		anchor.Anchor = &statement.Anchor{ID: "b" + firstID[1:], Last: true}
+		opened.Sequence = 7
+		anchor.Sequence = 8
 		s.reports = append(s.reports, opened, anchor)
 		s.expect(t, "12345", "")
 	})
@@ -145,7 +148,8 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 		s := newStory(t)
 		s.sudoUnder(login)
 		s.reports = []statement.Report{s.reports[1], s.reports[5]}
-		s.reports[0].Sequence, s.reports[1].Sequence = 1, 2
+		s.reports[0].Sequence = 1
+		s.reports[1].Sequence = 2
 		s.expect(t, "", "elsewhere")
 		if verdictOf(s.access) != "incomplete elsewhere" {
 			t.Error(verdictOf(s.access))

@@ -122,11 +122,14 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 	listed := func(s *story) { s.in.Listed = []Listed{{firstID, "db1", "s-1", s.at(10)}} }
 	ran := func(s *story, session string, at statement.Seconds) {
 		s.report(statement.CommandRan, at, nil)
-		s.reports[5].Session, s.reports[5].Service, s.reports[5].Command = session, "sudo", "/bin/id"
+		s.reports[5].Session = session
+		s.reports[5].Service = "sudo"
+		s.reports[5].Command = "/bin/id"
 	}
 	noAnchors := func(s *story) {
 		s.reports = slices.Delete(s.reports, 1, 3)
-		s.reports[1].Sequence, s.reports[2].Sequence = 2, 3
+		s.reports[1].Sequence = 2
+		s.reports[2].Sequence = 3
 	}
 	runStories(t, map[string]storyCase{
 		"the last anchor": {dropReports(3, 3), "12345", "unanchored 3-5, reports-missing 3-3"},
@@ -163,7 +166,8 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 			s.reports = append(s.reports, before)
 		}, "12345", ""},
 		"the host could not record": {func(s *story) {
-			s.reports[1].Anchor, s.reports[2].Anchor = &statement.Anchor{ID: firstID}, &statement.Anchor{ID: firstID, Last: true, Gaps: 1}
+			s.reports[1].Anchor = &statement.Anchor{ID: firstID}
+			s.reports[2].Anchor = &statement.Anchor{ID: firstID, Last: true, Gaps: 1}
 			s.pieces = nil
 		}, "", "unrecorded"},
 		"a sudo run has no session":   {func(s *story) { ran(s, "", 1000) }, "12345", "unrecorded"},
@@ -171,12 +175,15 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 		"a sudo run is another grant's": {func(s *story) {
 			ran(s, "s-1", 12)
 			s.reports[0].Grant = "g-" + string(firstID)
-			s.reports[1].Session, s.reports[2].Session = "s-2", "s-2"
-			s.reports[1].Grant, s.reports[2].Grant = s.reports[0].Grant, s.reports[0].Grant
+			s.reports[1].Session = "s-2"
+			s.reports[2].Session = "s-2"
+			s.reports[1].Grant = s.reports[0].Grant
+			s.reports[2].Grant = s.reports[0].Grant
 		}, "", "elsewhere"},
 		"the host declares a gap": {func(s *story) {
 			s.pieces[4] = s.seal(5, s.key, nil, output("a"), recording.NewEvent(time.Second, recording.Gap{Bytes: 7, Why: "full"}), output("b"))
-			s.reports[2].Anchor.Newest, s.reports[2].Anchor.Gaps = s.hash(5), 1
+			s.reports[2].Anchor.Newest = s.hash(5)
+			s.reports[2].Anchor.Gaps = 1
 		}, "1234ab", "gap 5-5"},
 		"a gap shows without a key": {func(s *story) {
 			s.reports[2].Anchor.Gaps = 1
@@ -223,7 +230,8 @@ func TestAnEndAheadOfOtherReportsDoesNotShowThatAllHaveCome(t *testing.T) {
 			ahead := s.reports[4]
 			other := s.reports[4]
 			again := s.reports[4]
-			ahead.Why, again.Why = "lapsed"+statement.WhyAhead, statement.WhyCaughtUp
+			ahead.Why = "lapsed" + statement.WhyAhead
+			again.Why = statement.WhyCaughtUp
 			other.Grant = "g-" + string(firstID)
 			other.At = s.at(4000)
 			other.Created = s.at(4000)
@@ -372,7 +380,8 @@ func TestARecordingMustFitTheSignedGrant(t *testing.T) {
 	extend := func(approvers ...statement.Person) func(*story) {
 		return func(s *story) {
 			late(s)
-			s.more, s.in.Now = filed(s.Extension(s.dossier, 3600, s.key, nil, approvers...)), s.at(9000)
+			s.more = filed(s.Extension(s.dossier, 3600, s.key, nil, approvers...))
+			s.in.Now = s.at(9000)
 		}
 	}
 	runStories(t, map[string]storyCase{
@@ -398,7 +407,9 @@ func TestAHostOfAPoolNeedsAProvidersKeyThatBrokersDidNotChoose(t *testing.T) {
 	p := brokertest.NewWithPools(t, func(doc *policy.Document) {
 		withRecordings(doc)
 		cloud := doc.Issuers["cloud"]
-		listed.Keys, cloud.Keys, cloud.KeysURL = cloud.Keys, nil, cloud.URL+"/keys"
+		cloud.KeysURL = cloud.URL + "/keys"
+		listed.Keys = cloud.Keys
+		cloud.Keys = nil
 		doc.Issuers["cloud"] = cloud
 		listed.From = cloud.KeySource()
 	})
@@ -426,7 +437,9 @@ func TestAGrantOfADirectorysPersonOutlivesTheProvidersKey(t *testing.T) {
 		corp.AddTo(doc)
 		issuer := doc.Issuers["corp"]
 		role := doc.Roles["db-admin"]
-		listed.Keys, issuer.Keys, issuer.KeysURL = issuer.Keys, nil, issuer.URL+"/keys"
+		issuer.KeysURL = issuer.URL + "/keys"
+		listed.Keys = issuer.Keys
+		issuer.Keys = nil
 		role.Eligible = []policy.Name{policy.Name(policy.DirectoryGroup("corp", "dba"))}
 		doc.Issuers["corp"] = issuer
 		listed.From = issuer.KeySource()
@@ -458,7 +471,8 @@ func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
 				r.Account = "breakglass"
 				r.Sequence = r.Sequence + 40
 			}
-			s.reports[0].What, s.reports[3].What = statement.HostEntered, statement.HostLeft
+			s.reports[0].What = statement.HostEntered
+			s.reports[3].What = statement.HostLeft
 			s.reports[0].Items = []string{"custodian: carol: " + must(statement.KeyOf(s.key.PublicKey())).Fingerprint()}
 			for i := range logs {
 				s.reports[3].Items = append(s.reports[3].Items, fmt.Sprintf("recording: /log/%d: %s", i, statement.HashOf(nil)))
@@ -473,7 +487,9 @@ func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
 		"the host lost its file, so no end will come": {func(s *story) {
 			entry(0)(s)
 			s.reports = s.reports[:1]
-			s.reports[0].Service, s.reports[0].Account, s.reports[0].Items = "pim-hostd", "", []string{"missing: its file is empty"}
+			s.reports[0].Service = "pim-hostd"
+			s.reports[0].Account = ""
+			s.reports[0].Items = []string{"missing: its file is empty"}
 			dropPieces(1, 5)(s)
 		}, "", "gap"},
 		"an earlier entry has one": {func(s *story) {

@@ -39,7 +39,8 @@ func TestThePageForCustodiansFitsOneSheet(t *testing.T) {
 		"sixteen custodians, five need": kitOf(t, 3, 16, 5),
 		"a long name and many addresses": func() kit {
 			k := kitOf(t, 1, 3, 2)
-			k.hosts[0].name, k.hosts[0].addresses = long, []string{"10.0.0.1",
+			k.hosts[0].name = long
+			k.hosts[0].addresses = []string{"10.0.0.1",
 				"[2001:db8:1111:2222:3333:4444:5555:6666]:2222", "[2001:db8:1111:2222:3333:4444:5555:7777]:2222"}
 			return k
 		}(),

@@ -24,7 +24,8 @@ func TestChecksAreSkippedOnlyWhileTheirInputsAreUnchanged(t *testing.T) {
 	h.c.Checks.Inputs = func(context.Context) (string, error) { return inputs, failure }
 	wantAfter := func(pause time.Duration, checks int, why string) {
 		t.Helper()
-		h.script.checks, rest.checks = 0, 0
+		h.script.checks = 0
+		rest.checks = 0
 		h.m.Clock.Pass(pause)
 		if pause >= checkPause {
 			h.compareInputs(t.Context())
@@ -49,11 +50,14 @@ func TestChecksAreSkippedOnlyWhileTheirInputsAreUnchanged(t *testing.T) {
 	wantAfter(checkPause, 1, "no hash again")
 	failure = nil
 
-	h.script.findings, rest.findings = wayPast, []finding.Finding{{ID: finding.DiskFull, Kind: finding.Unfit}}
+	h.script.findings = wayPast
+	rest.findings = []finding.Finding{{ID: finding.DiskFull, Kind: finding.Unfit}}
 	for range 3 {
 		wantAfter(checkPause, 1, "a problem")
 	}
-	h.script.findings, rest.findings, h.script.fingerprint = nil, nil, "2"
+	h.script.fingerprint = "2"
+	h.script.findings = nil
+	rest.findings = nil
 	wantAfter(retryPause, 1, "the problem is fixed")
 	wantAfter(checkPause, 1, "the hash that the problem had")
 	wantAfter(checkPause, 0, "the hash is confirmed")

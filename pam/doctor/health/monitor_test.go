@@ -68,7 +68,8 @@ func newWatchedHost(t *testing.T) *watchedHost {
 			Fingerprint: func() string { return h.script.fingerprint },
 			Rest:        func(context.Context) ([]finding.Finding, error) { return slices.Clone(h.health), nil },
 		}})
-	h.doctor.m, h.recorder.m = h.Monitor, h.Monitor
+	h.doctor.m = h.Monitor
+	h.recorder.m = h.Monitor
 	return h
 }
 
