@@ -77,7 +77,7 @@ func join(c config, name statement.BrokerName, proofs []statement.Proof, chain p
 	return "", fmt.Errorf("%w; to set this broker's data aside and join again, first run: pim-brokerd quarantine", err)
 }
 
-// quarantineCommand moves this broker's disk aside.
+// quarantineCommand is pim-brokerd quarantine. It moves this broker's data into quarantineDir, and deletes nothing.
 func quarantineCommand(flags *flag.FlagSet) program.Action {
 	dir := dirFlag(flags)
 	return func(_ context.Context, _ []string) error {

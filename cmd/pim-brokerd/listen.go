@@ -11,8 +11,10 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// listenAt is net.Listen for TCP. Accepted connections end when the other side has disappeared. It waits for an
-// address or a name that the machine does not have yet, as at boot: after ten quick failures, systemd would give up.
+// listenAt listens on a TCP address. Accepted connections time out if the peer disappears.
+//
+// During boot, the machine may not have the address yet, or its name may not resolve. listenAt then retries instead of
+// failing, because systemd stops restarting a service after ten quick failures.
 func listenAt(ctx context.Context, address string) (net.Listener, error) {
 	config := net.ListenConfig{Control: setUserTimeout}
 	if err := program.CheckAddress(address); err != nil {

@@ -4,5 +4,6 @@ package main
 
 import "syscall"
 
-// setUserTimeout does nothing. Only the trial runs here, and its hosts are in the same process.
+// setUserTimeout does nothing outside Linux. There, a broker runs only for `make try`, whose simulated hosts are in the
+// same process.
 func setUserTimeout(string, string, syscall.RawConn) error { return nil }

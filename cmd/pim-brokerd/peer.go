@@ -34,8 +34,9 @@ func (m *member) listed() map[statement.BrokerName]policy.Broker {
 	return node.Chain().Current().Brokers
 }
 
-// brokers returns the keys that may open a raft connection. It includes those of all earlier revisions, so that a
-// removed broker can be told why it is refused. Package transport does the remaining checks.
+// brokers returns the keys that may open a raft connection: those of all brokers that the policy has ever listed. A
+// removed broker is allowed to connect only so that it can be told why it is refused. Package transport does the
+// remaining checks.
 func (m *member) brokers() []statement.Key {
 	node := m.node.Load()
 	if node == nil {

@@ -61,7 +61,7 @@ func restoreCommand(flags *flag.FlagSet) program.Action {
 	}
 }
 
-// restore verifies the whole file and then makes the disk.
+// restore verifies the whole restore file, and then creates this broker's data from it.
 func restore(c config, path, archive string) (statement.Restore, int, error) {
 	none := statement.Restore{}
 	name, err := readName(c.Dir)
@@ -130,8 +130,8 @@ func openRestoreFile(file *os.File, key age.Identity) (storage.Restored, error) 
 	return storage.Restored{Proof: proof, From: head.From, Events: entries}, err
 }
 
-// checkRestore replays every event through the rules, and checks that the audit log is the one that the operator
-// signed.
+// checkRestore replays every event of a restore file through the state machine. It then checks that the resulting audit
+// log is the one that the operator signed.
 func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) {
 	none := statement.Restore{}
 	log, err := verifylog.NewReplayAfter(file.From, endOfTime)

@@ -16,9 +16,11 @@ import (
 // restoredFile holds the hash of the signed message that authorised this broker's last restore.
 const restoredFile = "restored"
 
-// checkEpochIsNew refuses a restore whose epoch this broker has published before, unless it is the same restore. An
-// operator who signs from an older backup cannot know of that epoch. Hosts would refuse a lower number, and auditors
-// would take the same number for a fork.
+// checkEpochIsNew refuses a restore unless its epoch number is higher than any that this broker has used. Repeating the
+// last restore is allowed.
+//
+// Each restore starts a new epoch, but an old backup does not tell the operator which numbers were used after it. Hosts
+// would refuse a lower number, and a reused number would look to auditors like a fork of the audit log.
 func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
 	newest := newestEpoch(dir)
 	last, err := os.ReadFile(filepath.Join(dir, restoredFile))

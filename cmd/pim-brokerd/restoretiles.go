@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/audit/tiles"
 )
 
-// copyOldTiles copies the hash tiles of archived events, which backups do not contain, into a restored broker's audit
-// log. It looks in this broker's earlier audit logs and in the archive directory, which may be "". A missing tile only
-// causes a warning.
+// copyOldTiles copies the tiles (files of Merkle tree hashes) for archived events into a restored broker's audit log,
+// because backups do not contain them. It looks in this broker's earlier audit logs, and in the archive directory if
+// one is given. A missing tile only causes a warning.
 func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	var sources []audit.Source
 	earlier, _ := fs.Glob(os.DirFS(dir), auditLogDir+"-before-epoch-*") // the pattern is well formed
@@ -56,7 +56,8 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	return nil
 }
 
-// findTile returns the first copy of a tile that passes a check, or nil.
+// findTile reads the named Merkle tree tile from each source in turn. It returns the first copy that passes check, or
+// nil.
 func findTile(sources []audit.Source, name string, check func([]byte) error) []byte {
 	for _, source := range sources {
 		if data, err := source(name); err == nil && check(data) == nil {

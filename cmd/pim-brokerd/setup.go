@@ -89,7 +89,8 @@ func (f setupFlags) run() error {
 		return withAdvice(err)
 	}
 
-	// A broker that has a policy is left as it is, because an operator may have stopped it.
+	// Start the broker only if it is still waiting for its first policy. If it already has one, an operator may have
+	// stopped it on purpose.
 	command := f.startCommand(path)
 	starts := isWaiting && command == startLine && !f.noStart
 	if starts {
@@ -163,7 +164,8 @@ const settingsTemplate = `# The settings of this broker; see broker.yaml(5). Not
 dir: %q
 `
 
-// firstSettings returns a new broker.yaml. A broker that has data already keeps listening where it did without the file.
+// firstSettings returns the text of a new broker.yaml. If the broker already has data, it has been running on the
+// default listen address, so the new file keeps that address.
 func firstSettings(address, dir string) []byte {
 	if _, err := storage.ReadID(dir); !errors.Is(err, storage.ErrEmpty) {
 		address = defaultListen
@@ -171,8 +173,9 @@ func firstSettings(address, dir string) []byte {
 	return fmt.Appendf(nil, settingsTemplate, listenLine(address), dir)
 }
 
-// listenFor returns where a broker with this address listens. Except for loopback that is every interface, because the
-// machine may get the address late or, behind NAT, never.
+// listenFor returns the listen address for a broker's public address. Unless that is a loopback address, the broker
+// listens on all interfaces. Binding to the public address could fail: it may be assigned late during boot, or belong
+// to a NAT gateway.
 func listenFor(address string) string {
 	host, port, _ := net.SplitHostPort(address)
 	if net.ParseIP(host).IsLoopback() {
@@ -200,13 +203,16 @@ func writeSettings(path string, settings []byte) error {
 	return atomicfile.Write(path, settings, 0o600)
 }
 
-// checkPort returns an error if the broker could not listen. A running broker may be using the port itself.
+// checkPort returns an error if the broker would be unable to listen on its port. A busy port is accepted if an earlier
+// setup gave this broker the same port, because the broker itself may be using it.
 func checkPort(c config) error {
 	listener, err := net.Listen("tcp", c.Listen)
 	if err == nil {
 		return listener.Close()
 	}
-	saved, _ := readConfig("") // If broker.yaml is unreadable, assume that another program has the port.
+	// Read the port that an earlier setup saved. If broker.yaml is unreadable, assume that another program is using the
+	// port.
+	saved, _ := readConfig("")
 	_, port, _ := net.SplitHostPort(c.Listen)
 	if errors.Is(err, syscall.EADDRINUSE) && isInvited(c.Dir) && strings.HasSuffix(saved.Listen, ":"+port) {
 		return nil
@@ -266,7 +272,8 @@ func nameFor(address string) string {
 	return first
 }
 
-// startCommand returns the command that starts this broker. The unit finds its files only in the default places.
+// startCommand returns the command that starts this broker. With --config or --dir it cannot use the systemd service,
+// which looks for its files only at the default paths.
 func (f setupFlags) startCommand(path string) string {
 	if f.config != "" || f.dir != "" {
 		return "pim-brokerd run --config " + text.ShellWord(path)

@@ -34,7 +34,8 @@ const (
 	invitationEvery    = 100 * time.Millisecond // how often to check whether the policy has arrived
 	setupHeaderTimeout = 10 * time.Second
 	setupTimeout       = 2 * time.Minute
-	// The header limit is large because clients and hosts that already know this broker send signed proofs in headers.
+	// maxSetupHeader limits the size of HTTP headers. It is large because clients and hosts that already know this
+	// broker may send it their usual requests, whose headers contain signed messages.
 	maxSetupHeader = 64 << 10
 	maxHandover    = 512 << 20 // size limit of the uploaded policy, read only from authenticated callers
 )
@@ -158,8 +159,8 @@ func (w *waitingBroker) admit(r *http.Request) (api.Setup, error) {
 	return own, nil
 }
 
-// handOver receives the first policy. It reads the body without the lock, so that a slow caller cannot hold it, and
-// therefore checks the join code both before and afterwards.
+// handOver handles the upload of the first policy. It releases w.mu while it reads the body, so that a slow caller
+// cannot block others. The join code may be used or replaced in that time, so it is checked again afterwards.
 func (w *waitingBroker) handOver(out http.ResponseWriter, r *http.Request) {
 	w.mu.Lock()
 	own, err := w.admit(r)
@@ -195,7 +196,8 @@ func readHandover(body io.Reader) (handover api.Handover, err error) {
 	return handover, nil
 }
 
-// accept creates the broker's data, as pim-brokerd bootstrap or join does. If it fails, the join code stays valid.
+// accept verifies the uploaded policy and creates the broker's data from it, as pim-brokerd bootstrap or pim-brokerd
+// join would. If accept fails, the join code stays valid.
 func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup, error) {
 	chain, err := policy.Verify(handover.Policies)
 	if err == nil {
@@ -205,7 +207,9 @@ func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup,
 	case err != nil:
 	case handover.Join:
 		own.Disk, err = join(w.config, own.Name, handover.Policies, chain)
-	case hasPublished(w.config.Dir): // the broker would refuse to sign an audit log that contradicts its old one
+	// Do not start a new deployment on top of an old audit log. The broker would refuse to sign the new log, because it
+	// contradicts the old one.
+	case hasPublished(w.config.Dir):
 		return own, broker.Refusef(broker.Invalid, "restore that deployment from a backup; or stop the broker, move "+w.config.Dir+
 			" away, and run pim-brokerd setup again", "broker %s still has the audit log of an earlier deployment", own.Name)
 	default:

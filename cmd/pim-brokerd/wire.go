@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-	_ "time/tzdata" // the hours of roles are those of zones, also on a machine that knows none
+	_ "time/tzdata" // a role's working hours name a time zone, and this machine may have no zone database
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/crypto/ssh"
@@ -91,7 +91,7 @@ type secrets struct {
 	private     ed25519.PrivateKey // the private identity key, which decrypts TOTP seeds
 	certificate tls.Certificate
 	ca          ssh.Signer
-	log         ssh.Signer // signs checkpoints
+	log         ssh.Signer // signs the audit log's checkpoints
 }
 
 func readSecrets(c config) (secrets, error) {
@@ -125,7 +125,7 @@ type member struct {
 	calls   *api.Peers
 	disk    *forecast.Disk
 	pieces  *recordingstore.Store        // nil if the recording store could not be opened
-	node    atomic.Pointer[cluster.Node] // nil until the disk is open
+	node    atomic.Pointer[cluster.Node] // nil until cluster.Open has returned
 	log     *slog.Logger
 }
 
@@ -230,8 +230,9 @@ func (m *member) handOverAtStop(stopSignal, ctx context.Context, node *cluster.N
 	return err
 }
 
-// announce calls ready once the cluster answers. With several brokers it waits only readyTimeout for a majority,
-// because the others may not be started until systemctl start has returned for this one.
+// announce calls ready once the cluster answers. If there are several brokers, it calls ready after readyTimeout even
+// without a majority. That is because systemctl start blocks until then, and an admin may be starting the brokers one
+// after another.
 func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*cluster.Node) error) error {
 	chain := node.Chain()
 	patience := ctx

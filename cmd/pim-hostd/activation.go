@@ -99,7 +99,7 @@ func notify(log *slog.Logger, state string) {
 	if err == nil {
 		limit := time.Minute // at the start, systemd is waiting for this message
 		if state == daemon.SdNotifyWatchdog {
-			limit = 50 * time.Millisecond // another watchdog message follows soon
+			limit = 50 * time.Millisecond // give up quickly, because the next watchdog message follows soon
 		}
 		_ = conn.SetWriteDeadline(time.Now().Add(limit)) // it fails only on a closed connection
 		_, err = conn.Write([]byte(state))

@@ -31,7 +31,8 @@ type config struct {
 	AccountUIDs accounts.UIDRange
 }
 
-// uplink returns the uplink with the proxy that it must use.
+// uplink returns a client for pim-uplink, the process that makes the agent's network connections. It uses the proxy
+// from host.yaml.
 func (c config) uplink() link.Uplink {
 	return link.Uplink{Socket: uplink.Socket, Proxy: c.Proxy}
 }

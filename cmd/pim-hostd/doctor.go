@@ -32,7 +32,7 @@ type doctorOptions struct {
 	json        bool
 	enforcement bool // --holes: run only doctor.CheckEnforcement
 	rest        bool // --rest: run all checks except doctor.CheckEnforcement
-	logins      bool // --logins: add the check that logins would work to a --holes run
+	logins      bool // --logins: with --holes, also check that logins with a grant would work
 	noLogins    bool // --no-logins: skip the check that logins would work
 	noPackage   bool // --no-package: skip verifying the package's files
 	trial       bool // --trial: check only whether enforce would succeed
@@ -126,8 +126,8 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 				"the agent cannot start, because this host was enrolled with a different machine-id", storage.ReplaceHint))
 		}
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
-		// Only a full doctor run reports cloud providers' agents. pim-hostd's periodic checks omit them, because those
-		// checks decide whether the host is ready.
+		// Report cloud agents, which let a cloud's API run commands as root. Only a full doctor run does this. In
+		// pim-hostd's periodic checks, the finding would mark the host as not ready.
 		for _, agent := range thisMachine().CloudAgents() {
 			r.Findings = append(r.Findings, agent.Finding(p.Accept))
 		}
@@ -169,8 +169,8 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 	}
 }
 
-// findingsIn decodes only the findings of a doctor.Report. Decoding all of it could fail, because its host name is
-// invalid if the policy is unreadable.
+// findingsIn extracts the findings from the JSON of a doctor.Report. It ignores the other fields: if doctor could not
+// read the policy, the report has no valid host name, and decoding that field would fail.
 func findingsIn(out []byte) ([]finding.Finding, error) {
 	var report struct{ Findings []finding.Finding }
 	if err := json.Unmarshal(out, &report); err != nil {
@@ -187,7 +187,7 @@ func checks(boot func() time.Duration) health.Checks {
 		Inputs:      inputsInUnit,
 		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
 		Rest:        (&restCheck{boot: boot, startedAt: boot()}).run,
-		// Trial and Access can share a unit name, because they never run at the same time.
+		// The Trial check reuses the Access check's systemd unit name, because the two never run at the same time.
 		Trial: doctorInUnit("pim-hostd-holes", "--trial"),
 	}
 }

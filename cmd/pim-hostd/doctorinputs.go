@@ -22,8 +22,11 @@ func printInputs(ctx context.Context) error {
 	return err
 }
 
-// inputsInUnit runs printInputs outside the agent's sandbox, so that it sees what the checks see. The unit logs only
-// failures, because every new line in the journal makes the agent start journalctl.
+// inputsInUnit runs `pim-hostd doctor --inputs` in a separate systemd unit. The checks also run outside the agent's
+// sandbox, so both see the same files.
+//
+// The unit logs only failures. The agent runs journalctl whenever the journal changes, so routine log lines would cause
+// needless work.
 func inputsInUnit(ctx context.Context) (string, error) {
 	properties := append([]string{"--property=LogLevelMax=notice", "--setenv=GOMAXPROCS=1", "--setenv=GOGC=400"}, urgent...)
 	out, err := runScanInUnit(ctx, inputsUnit, inputsLimit, properties, platform.Programs.Hostd, "doctor", "--inputs")

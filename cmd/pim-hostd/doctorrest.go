@@ -20,13 +20,14 @@ type restCheck struct {
 	startedAt time.Duration // time since boot when the agent started
 
 	unaltered string // doctor.PackageState when the package's files were last verified
-	// Round numbers the hour in which the package's files were last verified. They are verified every hour even if they
-	// look unchanged, because disk faults change no timestamps.
+	// round is when the package's files were last verified, in whole hours since the agent started. They are verified
+	// every hour even if they look unchanged, because a disk fault can corrupt a file without changing its timestamps.
 	round int
 }
 
-// run runs the checks that the agent does not already run after each configuration change. On an enforcing host, the
-// agent has already checked logins, so run skips that check.
+// run runs `pim-hostd doctor --rest`, which checks everything except ways to bypass grants. The agent checks for those
+// separately, after each configuration change. On an enforcing host that also covers logins, so run skips the login
+// check there.
 func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 	args := []string{"--rest"}
 	if enforce.Enforcing() {

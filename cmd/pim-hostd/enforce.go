@@ -40,7 +40,9 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		host.StopServices = true
 	}
 	var before hostUse
-	if begins { // Read how the host is used before enforcing, which removes automated jobs' key files from sshd's configuration.
+	// Read the host's logins and keys now. Once the host enforces, sshd's configuration no longer names the key files
+	// that automated jobs use.
+	if begins {
 		before = readHostUse(ctx)
 	}
 
@@ -100,9 +102,11 @@ func planHere(config config) (hostPlan, error) {
 // each account in passwd, at about 15 ms each.
 const enforceLimit = 3 * time.Minute
 
-// reapply updates /etc for a new policy if this host enforces. It runs in a unit of its own, because the agent's unit
-// may not write there. The unit has a fixed name, so that removing the package can stop it first. systemd ends a run
-// that hangs, and with it the lock. If systemd does not answer, the agent tries again later.
+// reapply updates /etc for a new policy if this host enforces. It runs `pim-hostd enforce` in a separate systemd unit,
+// because the agent's own unit may not write to /etc.
+//
+// The unit has a fixed name, so that the package's removal script can stop it. If the command hangs, systemd kills it,
+// which releases its lock. If systemd does not answer, the agent tries again later.
 func reapply(ctx context.Context) error {
 	if !enforce.Enforcing() {
 		return nil
@@ -125,8 +129,8 @@ func withLock(ctx context.Context, change func(context.Context) error) error {
 	return change(ctx)
 }
 
-// hostPlan is what a host must enforce. The first enforcement prints it, because it may lock out the person who runs
-// it.
+// hostPlan is the configuration that the policy and host.yaml require on a host. The first run of `pim-hostd enforce`
+// prints it, because enforcing may lock out the admin who runs the command.
 type hostPlan struct {
 	host   statement.HostName
 	labels map[string]string

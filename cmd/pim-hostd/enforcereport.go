@@ -42,8 +42,8 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
 			text.Join(slices.Sorted(maps.Keys(b.Custodians)), ", "), f.host)
 	}
-	// Pass an empty plan to ignore findings accepted in host.yaml. Accepting a finding does not make the console
-	// usable.
+	// Suggest the console only if root can really log in there. The empty plan makes CheckConsole report a problem even
+	// if host.yaml accepts it.
 	if f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil {
 		fmt.Fprintln(w, "  log in with root's password at this machine's console")
 	}
@@ -79,8 +79,8 @@ func (f hostPlan) printCrontabs(w io.Writer, when string) {
 	}
 }
 
-// printWaysToRoot lists who can still become root without a grant, apart from exemptions. It does not search the disks
-// for setuid programs, which can take minutes.
+// printWaysToRoot lists the remaining ways to become root without a grant, other than the exemptions in host.yaml. It
+// leaves out setuid programs, because searching the disks for them can take minutes.
 func (f hostPlan) printWaysToRoot(ctx context.Context, w io.Writer) {
 	m := thisMachine()
 	m.GrantOnly = text.Strings(f.plan.GrantOnly)
@@ -113,7 +113,8 @@ func byCount[K comparable](seen map[K]int) []K {
 	})
 }
 
-// printUserServices names the user services of grant-only accounts that host.yaml does not accept.
+// printUserServices lists the systemd user services of accounts that require a grant. It leaves out the services that
+// host.yaml accepts.
 func printUserServices(w io.Writer, verb string, p configfiles.Plan) {
 	managers := enforce.Host{Plan: p}.ManagersInUse()
 	for _, account := range slices.Sorted(maps.Keys(managers)) {
@@ -135,8 +136,8 @@ func warnOfClosedWays() {
 		"out, check from another terminal that you can log in and become root without them")
 }
 
-// printEffectiveAgain lists the sudo rules that had no effect while this host enforced. Somebody may have added them
-// meanwhile.
+// printEffectiveAgain lists the sudo rules that take effect now that the host has stopped enforcing. They may include
+// rules that somebody added while the host was enforcing.
 func printEffectiveAgain(rules []string) {
 	for _, rule := range rules {
 		fmt.Fprintln(stdout, "in effect again:", rule)

@@ -150,14 +150,15 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	return startAgent(ctx, !m.AgentDir.Has(storage.EnrolledFile))
 }
 
-// joinPool enrols as enrol --pool does, and leaves the renewal of the host's token to that command's timer.
+// joinPool enrols this machine in a pool, like `pim-hostd enrol --pool`. It then enables pim-hostd-pool.timer, which
+// keeps renewing the host's token.
 func joinPool(ctx context.Context, in join.Invitation) error {
 	chain, key, err := in.PoolFiles()
 	if err != nil {
 		return err
 	}
 	for _, file := range []struct{ path, content string }{
-		{poolEnforcedFile, ""}, // stops the pool's timer from overriding the mode that join sets
+		{poolEnforcedFile, ""}, // without this marker file, pim-hostd-pool.timer would override the mode that join sets
 		{poolChainFile, string(chain)}, {poolKeyFile, string(key)},
 	} {
 		if err := enforce.WriteFile(file.path, file.content, 0o600); err != nil {

@@ -70,7 +70,8 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 	if c.Broker == "" && !isListed && !in.IsRepeated { // Save the join code's broker address if the policy does not list it.
 		added = fmt.Sprintf("broker: %q\n", in.Line.Address)
 	}
-	// Save the proxy only on the first join, because a repeated join may not have tested it.
+	// Save the proxy only on the first join. A repeated join may not contact a broker, so it does not show that the
+	// proxy works.
 	if c.Proxy == "" && proxy != "" && !in.IsRepeated {
 		added += fmt.Sprintf("proxy: %q\n", proxy)
 	}

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// readJournal returns the lines with a pattern that a program logged in the last 30 days, the newest first. It is empty
-// if there is no journal. otherName is a second name under which the program may log.
+// readJournal returns a program's journal lines from the last 30 days that match pattern, newest first. otherName is a
+// second name under which the program may log. The result is empty if there is no journal.
 func readJournal(ctx context.Context, pattern, program, otherName string) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -26,7 +26,8 @@ func readJournal(ctx context.Context, pattern, program, otherName string) string
 	return string(out)
 }
 
-// recentSudoCommands counts the sudo commands in the journal. sudo-rs logs under the name by which it was called.
+// recentSudoCommands counts the sudo commands in the journal. It searches under both "sudo" and "sudo-rs", because
+// sudo-rs logs under whichever name was used to run it.
 func recentSudoCommands(ctx context.Context) map[sudoCommand]int {
 	return countSudoCommands(readJournal(ctx, "COMMAND=", "sudo", "sudo-rs"))
 }
@@ -38,13 +39,16 @@ func recentLogins(ctx context.Context) string {
 
 // sudoCommand is a command that somebody ran with sudo.
 type sudoCommand struct {
-	by, as    statement.Account
-	command   string
-	hasExtras bool // the sudo call set variables or a group, which no exemption by command allows
+	by, as  statement.Account
+	command string
+	// hasExtras is true if the sudo call set environment variables or a group. An exemption that lists commands does
+	// not allow either.
+	hasExtras bool
 }
 
-// sudoRan matches the log line of a command that sudo ran. If sudo refused it, the reason comes before the first NAME=.
-// sudo-rs leaves a space in place of a missing terminal, and of missing arguments.
+// sudoRan matches the log line of a command that sudo ran, such as "bob : PWD=/ ; USER=root ; COMMAND=/bin/ls". It does
+// not match a refused command, whose line has the reason right after the colon. Extra spaces are allowed, because
+// sudo-rs writes a space where the terminal or the arguments are missing.
 var sudoRan = regexp.MustCompile(`^ *(\S+) : +(?:[A-Z]+=.* ; )?USER=(\S+) ; (?:[A-Z]+=.* ; )?COMMAND=(/.*)$`)
 
 // countSudoCommands counts the sudo commands of everybody but root.
@@ -70,7 +74,8 @@ type login struct {
 	how     string // such as "password" or "publickey SHA256:…"
 }
 
-// countLogins counts ssh logins. Certificates are counted together, because each grant has a new key.
+// countLogins counts the ssh logins in the journal by account and key. All of an account's certificate logins share one
+// count, because each grant uses a different key.
 func countLogins(journal string) map[login]int {
 	seen := map[login]int{}
 	for line := range strings.Lines(journal) {

@@ -25,8 +25,8 @@ type metricsConfig struct {
 	Key    string `yaml:"key"`
 }
 
-// serveMetrics has the uplink serve the agent's metrics until ctx ends. It only logs an error, and tries again: the
-// agent's work goes on without metrics.
+// serveMetrics serves the agent's metrics until ctx ends. The agent has no network, so the pim-uplink process listens
+// for it. After an error, serveMetrics logs it and retries, because the agent can work without metrics.
 func serveMetrics(ctx context.Context, scrape func() link.Metrics, config metricsConfig, log *slog.Logger) {
 	if config.Listen == "" {
 		return
@@ -49,7 +49,8 @@ func serveMetrics(ctx context.Context, scrape func() link.Metrics, config metric
 	}
 }
 
-// endpoint reads the certificate and its key on behalf of the uplink, whose account is not allowed to read them.
+// endpoint returns the address, TLS certificate and key with which pim-uplink serves metrics. The agent reads the two
+// files, because pim-uplink's account is not allowed to.
 func (c metricsConfig) endpoint() (at link.Endpoint, err error) {
 	at.Listen = c.Listen
 	if c.Cert == "" {
@@ -82,8 +83,8 @@ func (s *samples) addLimits(name string, used map[string]float64) {
 	}
 }
 
-// scrapeState adds the metrics about problems on this host. pim_host_granting triggers a critical alert, so it is 0
-// only while the host itself has stopped granting, and not while the brokers are unreachable.
+// scrapeState adds the metrics about problems on this host. pim_host_granting is 0 only if the host itself has stopped
+// accepting grants. It stays 1 if the brokers are merely unreachable, because a 0 triggers a critical alert.
 func scrapeState(s *samples, halt error, findings []finding.Finding, state hoststate.State) {
 	s.flag("pim_host_granting", "Whether grants can be used on this host.", halt == nil)
 	_, refuses := state.Refusal()

@@ -13,8 +13,9 @@ import (
 // started is when this process began.
 var started = time.Now()
 
-// addProcess adds this process's metrics, under the names that Prometheus's process collector uses on brokers. The
-// agent collects them itself because the uplink cannot. Values that cannot be read are left out.
+// addProcess adds the agent's process metrics, such as CPU time and memory, under the same names as on brokers.
+// pim-uplink serves the metrics, but is a separate process and cannot collect these. Values that cannot be read are
+// left out.
 func (s *samples) addProcess() {
 	s.add("pim_process_start_time_seconds", "When the process started.", float64(started.UnixMilli())/1000)
 	var usage unix.Rusage

@@ -27,7 +27,7 @@ const makeAccountLimit = time.Minute
 // ownAccounts lets the agent look up and create users' own accounts. The agent creates only one at a time.
 type ownAccounts struct{ accounts.Files }
 
-// notedDisk keeps a hung state directory from holding up the checks of accounts.
+// notedDisk limits how long Note waits for the state directory, so that a hung disk does not block account checks.
 var notedDisk storage.Waiter
 
 // Note calls accounts.Files.Note, but gives up quickly if the disk hangs.
@@ -53,7 +53,8 @@ func (ownAccounts) Make(ctx context.Context, o accounts.Order) error {
 	return err
 }
 
-// makeAccount makes the account that the agent has ordered, or prints why not.
+// makeAccount is `pim-hostd make-account`. It creates the account that the agent described in accountOrderFile, or
+// prints why it cannot.
 func makeAccount(ctx context.Context) error {
 	var order accounts.Order
 	data, err := os.ReadFile(accountOrderFile)
@@ -74,5 +75,6 @@ func makeAccount(ctx context.Context) error {
 	if enforce.Enforcing() {
 		return enforce.RemoveKeysOfMade(order.Account)
 	}
-	return maker.Expire(ctx, system.Runner{}.Run) // the host switched to observe mode meanwhile
+	// The host stopped enforcing while the account was being created, so expire the accounts that pim-ssh has created.
+	return maker.Expire(ctx, system.Runner{}.Run)
 }

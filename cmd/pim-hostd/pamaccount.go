@@ -14,8 +14,9 @@ import (
 // silent answers every question of a PAM module with an empty text.
 var silent = pam.ConversationFunc(func(pam.Style, string) (string, error) { return "", nil })
 
-// accountPhase runs the account phase of a PAM service for an account with this machine's libpam. It returns nil if PAM
-// lets the account pass. Only this shows whether the module that a stack names is really ours.
+// accountPhase runs a PAM service's "account" phase with this machine's libpam, and returns nil if PAM accepts the
+// account. Reading the PAM configuration would not be enough: only running it shows that the module named there is
+// really ours.
 func accountPhase(service, account string) error {
 	t, err := pam.Start(service, account, silent)
 	if err != nil {

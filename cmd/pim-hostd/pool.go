@@ -25,13 +25,15 @@ import (
 )
 
 const (
-	// enrolLock is held by join and by enrol --pool.
+	// enrolLock is the lock file that keeps `pim-hostd join` and `pim-hostd enrol --pool` from running at the same
+	// time.
 	enrolLock = runDir + "/pool.lock"
-	// poolBootFile exists once the brokers have accepted a token since this boot, which means that the identity
-	// provider has confirmed this machine's identity.
+	// poolBootFile is a marker file that disappears at reboot. It is created once the brokers accept this host's token,
+	// and shows that the identity provider has confirmed the machine's identity since it booted.
 	poolBootFile = runDir + "/pool-enrolled"
-	// poolEnforcedFile exists once enrol --pool has turned enforcement on, or join has run. enrol --pool then leaves
-	// the mode alone, so that it does not undo an admin's observe or release.
+	// poolEnforcedFile is a marker file that shows that the host's initial mode has been set, by `enrol --pool` or by
+	// `join`. Later runs of `enrol --pool` then leave the mode alone, so that they do not turn enforcement back on
+	// after an admin has turned it off.
 	poolEnforcedFile = agentDirPath + "/pool-enforced"
 )
 
@@ -72,8 +74,8 @@ func (w *poolYAML) settings() (*pool.Settings, error) {
 	return s, s.KeyType.Set(cmp.Or(w.KeyType, "ed25519"))
 }
 
-// enrolInPool enrols this machine in the pool that host.yaml names, and enforces. pim-hostd-pool.timer runs it again
-// and again.
+// enrolInPool enrols this machine in the pool that host.yaml names, and turns enforcement on the first time.
+// pim-hostd-pool.timer runs it periodically, to renew the host's token.
 func enrolInPool(ctx context.Context, renew bool) error {
 	m, err := poolMachine()
 	if err != nil {
@@ -106,8 +108,8 @@ func enrolInPool(ctx context.Context, renew bool) error {
 	return errors.Join(os.WriteFile(poolBootFile, nil, 0o600), enforceOnce(ctx))
 }
 
-// poolConfig returns settings that have a pool. Like the agent it falls back to the saved copy, so that a mistake in
-// host.yaml does not stop the renewal of the host's token.
+// poolConfig reads host.yaml, and returns an error if it has no pool section. If the file is invalid, it uses the last
+// valid copy, so that a mistake does not stop the renewal of the host's token.
 func poolConfig(warn io.Writer, path, last string) (config, error) {
 	c, why := currentConfig(path, last)
 	if c.Pool == nil {

@@ -23,8 +23,9 @@ import (
 	"pim-ssh/pam/report"
 )
 
-// scanLimit limits the time of a scan for privileges, and scanProperties its load. A scan runs outside of the agent's
-// unit, which cannot read homes and /tmp.
+// scanLimit is the timeout of the systemd unit that scans the host for privileges, and scanProperties limits that
+// unit's CPU, disk and memory use. The scan needs its own unit because the agent's cannot read home directories or
+// /tmp.
 const scanLimit = scanTime + 10*time.Second
 
 const scanTime = 2 * time.Minute
@@ -37,8 +38,8 @@ var scanProperties = []string{"--nice=10", "--property=CPUWeight=20", "--propert
 func scanInUnit(ctx context.Context) (privileges.Scan, error) {
 	var found privileges.Scan
 	out, err := runScanInUnit(ctx, "pim-hostd-surface", scanLimit, scanProperties, platform.Programs.Hostd, "surface")
-	// Use complete output even if the unit failed. A scan that skipped a hung file system may be unable to exit,
-	// because the kernel is still waiting for it.
+	// If the output is valid JSON, use it even if the unit failed. A scan that gave up on a hung file system prints its
+	// result, but may then be unable to exit, because a system call is still blocked.
 	if unread := json.Unmarshal(out, &found); unread != nil {
 		return privileges.Scan{}, cmp.Or(err, unread)
 	}
@@ -49,9 +50,11 @@ func scanInUnit(ctx context.Context) (privileges.Scan, error) {
 // grant.
 const ownWritesFile = agentDirPath + "/own-writes.json"
 
-// printScan is `pim-hostd surface`. It prints a snapshot of the host's privileges for the agent to compare. It waits
-// for any running `pim-hostd enforce` both before and after the scan, so that ownWritesFile covers everything written
-// during the scan.
+// printScan is `pim-hostd surface`. It prints a snapshot of the host's privileges, which the agent compares with
+// earlier snapshots.
+//
+// It waits for any running `pim-hostd enforce`, both before and after the scan. That way, ownWritesFile lists every
+// change by enforce that the scan may have seen.
 func printScan(ctx context.Context) error {
 	began := time.Now()
 	if err := withLock(ctx, func(context.Context) error { return nil }); err != nil {
@@ -81,8 +84,8 @@ func printScan(ctx context.Context) error {
 	return json.MarshalWrite(stdout, found, json.Deterministic(true))
 }
 
-// policyFiles returns the files that enforce writes for the policy. After an error it returns none, so that every
-// change is reported as left behind.
+// policyFiles returns the expected contents of the files that `pim-hostd enforce` writes, by path. On error it returns
+// nil. Changes to those files are then not recognised as our own, and are reported as left behind by a grant.
 func policyFiles(ctx context.Context) map[string]string {
 	config, _ := currentConfig(configFile, lastConfig) // scan reports the error
 	here, err := planHere(config)

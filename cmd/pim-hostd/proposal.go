@@ -82,9 +82,11 @@ func yamlList(key string, items []string) string {
 	return key + ":\n  " + strings.Join(slices.Compact(slices.Sorted(slices.Values(items))), "\n  ") + "\n"
 }
 
-// addSudoRuns sorts the recent sudo commands: users' commands will need a grant, and each service account gets a
-// proposed keep_sudoers exemption. A list of commands would not be enough, because the log shows neither sudo -E nor
-// future arguments.
+// addSudoRuns adds the recent sudo commands to the proposal. A user's commands are listed as needing a grant. For a
+// service account, it suggests a keep_sudoers exemption, which keeps the account's existing sudo rules.
+//
+// Exempting only the logged commands could break the service, because the log does not show whether it uses sudo -E, or
+// which arguments it will use in future.
 func (p *proposal) addSudoRuns() {
 	runs := map[statement.Account]int{}
 	shown := map[statement.Account]int{}
@@ -212,8 +214,8 @@ func (p *proposal) addKey(l login) error {
 	return nil
 }
 
-// acceptIfGiven suggests an "accept" item for host.yaml if a role also gives access to the exempt account. The
-// exemption requires that item.
+// acceptIfGiven handles an exempt account that a role also gives access to. Users with that role could use the
+// exemption too, so host.yaml must explicitly accept that risk. acceptIfGiven suggests the "accept" item that does so.
 func (p *proposal) acceptIfGiven(account statement.Account) {
 	if slices.Contains(p.plan.GrantOnly, account) {
 		p.accept(configfiles.ReachableExemption(account))
@@ -233,8 +235,8 @@ func (p *proposal) isService(account statement.Account) bool {
 	if invalid != nil || slices.Contains(p.plan.People, account) || slices.Contains(p.plan.SudoFrom, account) {
 		return false
 	}
-	// A role's account, such as postgres, also runs a service. But if it may run ALL commands with sudo, that rule is
-	// meant for users.
+	// Treat root, and accounts that a role gives access to, such as postgres, as service accounts. The exception is a
+	// role's account that may run ALL commands with sudo, because such a rule is meant for humans.
 	if account == "root" || (slices.Contains(p.plan.GrantOnly, account) && !slices.Contains(p.commandsOf(account), "ALL")) {
 		return true
 	}

@@ -9,8 +9,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// journald stops reading when its disk hangs, and a full socket then blocks whoever logs. So the agent waits only briefly
-// for a line to be written, and keeps later lines in memory until the journal takes them again.
+// This file keeps logging from blocking the agent. If journald's disk hangs, journald stops reading its socket, and
+// writes to that socket eventually block. So the agent waits only briefly for each line, and queues later lines in
+// memory until journald recovers.
 
 const (
 	logPatience = 250 * time.Millisecond
@@ -48,7 +49,8 @@ func (h queuedLog) WithGroup(name string) slog.Handler {
 	return queuedLog{h.Handler.WithGroup(name), h.queue}
 }
 
-// Handle returns when the line is written, unless the journal is stuck.
+// Handle queues a log line and waits for it to be written. If journald is stuck, it returns early and the line stays
+// queued.
 func (h queuedLog) Handle(ctx context.Context, r slog.Record) error {
 	q := h.queue
 	line := r.Clone()

@@ -18,8 +18,8 @@ import (
 // sshdCursor is the position in the journal up to which refused logins were read. It is lost when the machine stops.
 const sshdCursor = runDir + "/sshd.cursor"
 
-// maxReads is the number of journal reads after which an open connection is no longer tracked. That takes 150 s, and
-// sshd closes an unauthenticated connection after 120 s.
+// maxReads is how many times the journal is read before an unfinished login counts as failed. Five reads take 150 s,
+// which is longer than the 120 s that sshd allows for authentication.
 const maxReads = 5
 
 // refusedLogins finds failed logins to the breakglass account in sshd's journal. The zero value is ready to use.
@@ -58,8 +58,8 @@ func (r *refusedLogins) read(ctx context.Context) ([]string, error) {
 	return r.parse(string(out)), nil
 }
 
-// journalHeads returns the headers of the system's journals, which count their entries: while they stay the same,
-// journalctl has nothing new. It returns "" if it cannot tell.
+// journalHeads returns the concatenated headers of the system's journal files, or "" if it cannot read them. A header
+// includes the number of entries, so an unchanged result means that nothing new was logged.
 func journalHeads(dirs ...string) (heads string) {
 	for _, dir := range dirs {
 		paths, _ := filepath.Glob(dir + "/*/system.journal") // the pattern is valid
@@ -86,8 +86,10 @@ var (
 		`(?:authenticating|invalid) user breakglass (\S+ port \d+)(?:: Too many authentication failures)?(?: \[preauth\])?$`)
 )
 
-// parse returns each connection that ended before its login, with the keys that were tried. If sshd closes a connection
-// because of its timeout, it logs neither account nor port. So a connection is also reported after maxReads.
+// parse returns a message for each break-glass connection that closed without logging in, with the keys that it tried.
+//
+// When a connection times out, sshd's log line does not identify it by account and port. So parse also reports any
+// connection that still seems open after maxReads calls.
 func (r *refusedLogins) parse(journal string) []string {
 	if r.connections == nil {
 		r.connections = map[string]*connection{}

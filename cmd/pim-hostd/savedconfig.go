@@ -31,7 +31,8 @@ func currentConfig(path, last string) (c config, why error) {
 	}
 	c, err := readSavedConfig(last)
 	if errors.Is(err, fs.ErrNotExist) {
-		// Release 0.1.0 saved no copy. Read host.yaml itself leniently, because that release may have accepted it.
+		// There is no saved copy after an upgrade from release 0.1.0. That release may have accepted this host.yaml, so
+		// parse the file again with the more lenient rules.
 		c, _ = readSavedConfig(path)
 	}
 	return c, why
@@ -121,7 +122,9 @@ func (e *exemptions) read() {
 	if why != nil {
 		e.log.Error("cannot read host.yaml; its last valid version stays in effect", "error", why)
 		if !first {
-			return // do not read the saved copy, because its disk may hang while a login waits
+			// Keep the exemptions that are in memory. Reading the saved copy of host.yaml could block on a hung disk,
+			// and a login may be waiting.
+			return
 		}
 		c, _ = currentConfig(e.path, e.last)
 	}

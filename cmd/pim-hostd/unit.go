@@ -19,14 +19,17 @@ import (
 // accountUnit is the unit that creates a user's own account.
 const accountUnit = "pim-hostd-account"
 
-// runInUnit runs a program in a systemd unit of its own, with extra properties, and returns its output. It waits at
-// most limit and one second for SIGKILL. The unit is a oneshot, because other types report success for a program that
-// SIGTERM ended. The output goes through files: for --pipe and --wait, systemd-run needs the D-Bus daemon, which may be
-// dead or not installed.
+// runInUnit runs a program in its own systemd unit, with extra unit properties, and returns its output. After limit,
+// systemd sends the program SIGTERM, and one second later SIGKILL.
+//
+// The unit's type is oneshot, because other types report success for a program that SIGTERM ended. The output is passed
+// through files, because systemd-run's --pipe and --wait need the D-Bus daemon, which may be down or not installed.
 func runInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) (out []byte, err error) {
 	use := runSpace.UseSpare
-	if unit == accountUnit { // Creating an account has priority for the reserved space in /run, because a grant is waiting for it.
+	// The agent reserves space in /run in case it fills up. Creating an account has priority for that space, because a
+	// grant is waiting for the account.
+	if unit == accountUnit {
 		use = runSpace.Use
 	}
 	err = use(func() error {
@@ -70,9 +73,11 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	return out, nil
 }
 
-// runScanInUnit is runInUnit for a read-only program. It first stops any run that an earlier agent left, since that
-// occupies the unit's name. It retries if systemd re-executed itself during the run, as in a libc upgrade, because the
-// dropped connections would look like findings.
+// runScanInUnit is like runInUnit, for a read-only program that is safe to stop and repeat. If a previous agent process
+// left a unit with this name running, it stops that unit first.
+//
+// It runs the program again if systemd re-executed itself meanwhile, as during a libc upgrade. That breaks the
+// program's connections to systemd, which it would wrongly report as problems with the host.
 func runScanInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) ([]byte, error) {
 	const mostTries = 5

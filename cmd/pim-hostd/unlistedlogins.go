@@ -36,7 +36,8 @@ func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when str
 	}
 }
 
-// countUnlistedLogins counts the logins in sshd's journal that the PAM module refuses under a plan with ListedKeys.
+// countUnlistedLogins counts the past logins in sshd's journal that listed_keys_only would refuse, because they did not
+// use a key that the policy lists.
 func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statement.Account) bool) map[login]int {
 	seen := map[login]int{}
 	named := p.ListedKeyAccounts()

@@ -45,7 +45,8 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Paths on a host. The C module, the units and the drop-ins have the same paths.
+// Paths on a host. They must match the paths in the PAM module's C code, the systemd units and the drop-in
+// configuration files.
 const (
 	configFile       = "/etc/pim-ssh/host.yaml"
 	stateDir         = "/var/lib/pim-ssh"
@@ -93,16 +94,19 @@ func clockOf(id int32) func() time.Duration {
 	}
 }
 
-// The agent creates its threads at startup, because it may be unable to later. It needs one for each processor that it
-// uses, and the rest are for blocking system calls, such as those on a hung disk or name service.
+// The agent starts reservedThreads threads at startup, because the machine may run out of process IDs later. Up to
+// maxProcessors of them run Go code. The rest are for system calls that block, for example on a hung disk or name
+// service.
 const (
 	maxProcessors   = 4
 	reservedThreads = 40
 )
 
-// run is the agent, until SIGTERM or SIGINT. Stopping it ends no session, because sessions are in other units.
+// run assembles the agent and runs it until SIGTERM or SIGINT. Stopping the agent does not end users' sessions, because
+// they run in other systemd units.
 //
-// The ledger and the agent decide access. They reach everything else that is made here through small interfaces.
+// Access decisions are made in packages ledger and agent. run creates the other components, and passes them to those
+// two as small interfaces.
 func run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()

@@ -80,8 +80,8 @@ func commandsFor(env *cli.Env, args []string) *cobra.Command {
 	for _, hook := range sshHooks(env) {
 		if len(args) > 0 && args[0] == hook.Name() {
 			root := rootCommand(env)
-			// Ignore PIM_SSH_PROFILE. ssh runs the hooks of all profiles, so only the --profile flag may select a
-			// hook's profile.
+			// Ignore PIM_SSH_PROFILE here. ssh runs one hook for each profile, and a hook without --profile must always
+			// use the default profile.
 			if env.Profile != "" {
 				env.Profile = cli.DefaultProfile
 			}

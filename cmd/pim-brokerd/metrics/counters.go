@@ -44,7 +44,7 @@ func (e Events) Count(row summary.Event) {
 	}
 }
 
-// TimedCluster measures how long decisions take.
+// TimedCluster wraps a cluster, and measures how long each call to Propose takes.
 type TimedCluster struct {
 	server.Cluster
 	seconds prometheus.Histogram
@@ -57,7 +57,7 @@ func NewTimedCluster(c server.Cluster) TimedCluster {
 		Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)})}
 }
 
-// Propose times one decision.
+// Propose passes a command to the wrapped cluster, and records how long the call took.
 func (c TimedCluster) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
 	defer prometheus.NewTimer(c.seconds).ObserveDuration()
 	return c.Cluster.Propose(ctx, command)

@@ -161,7 +161,8 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
 	}
-	for _, a := range allowed { // print each alert, because hosts may have been added to it since the notification was sent
+	// Show what was acknowledged. An alert may now cover more hosts than it did in the notification that the user saw.
+	for _, a := range allowed {
 		if slices.Contains(ids, a.ID) {
 			c.Term.Info("%s  %s", a.ID, a.Text)
 		}
@@ -171,7 +172,7 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 }
 
 // Acknowledge signs and submits an acknowledgement of the alerts, and returns the IDs that the brokers accepted. Alerts
-// about the user themselves go in a separate signed message with Own set.
+// that involve the current user are acknowledged in a separate message, marked with Acknowledgement.Own.
 func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, why string) (done []statement.AlertID, _ error) {
 	for _, own := range []bool{false, true} {
 		var ids []statement.AlertID

@@ -74,7 +74,7 @@ type archiveJSON struct {
 	Until   statement.Time `json:"until,omitzero"`
 	Periods int            `json:"periods"`
 	Added   uint64         `json:"added"`   // events added by this run
-	Dropped uint64         `json:"dropped"` // how many events brokers may drop, per the newest signed message
+	Dropped uint64         `json:"dropped"` // how many archived events the brokers are allowed to delete
 }
 
 // archiveRun is one run of audit archive.
@@ -137,8 +137,8 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		r.Term.Info("period %d: wrote and checked events %d to %d, up to %s", p.Number, p.First, p.Size-1, r.Instant(p.Until))
 	}
 
-	// Check that the archive now has every dropped event. closeGap only assumed that this run would copy the missing
-	// ones.
+	// Check that the archive now has every event that brokers have deleted. If some were missing, closeGap chose a
+	// broker to copy them from, but the loop above may not have copied them all.
 	if err := r.archive.CheckHas(r.result.Dropped); err != nil {
 		return err
 	}
@@ -166,7 +166,9 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 	}
 
 	r.result.Dropped = r.logs.Dropped()
-	if r.archive.CheckHas(r.result.Dropped) != nil { // a concurrent run may have extended the archive since it was opened
+	// If the archive seems to lack events that brokers have deleted, open it again. Another run of this command may
+	// have just added them.
+	if r.archive.CheckHas(r.result.Dropped) != nil {
 		if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 			return err
 		}
@@ -178,8 +180,9 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 	return r.closeGap(ctx)
 }
 
-// closeGap handles an archive that lacks events which some broker has already dropped. If another broker still has some
-// of them, it becomes the source to copy from. Only events that no broker has can be declared lost.
+// closeGap handles events that one broker has already deleted, but that are missing from the archive. It switches to
+// copying from the broker that has deleted the fewest events. If even that broker lacks some, closeGap fails, unless
+// --declare-lost was given.
 func (r *archiveRun) closeGap(ctx context.Context) error {
 	if r.archive.CheckHas(r.result.Dropped) == nil {
 		return nil
@@ -202,9 +205,11 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 	return r.logs.AppendLost(ctx, r.archive, r.auditLog)
 }
 
-// drop signs a message that lets brokers delete events up to the end of the newest period that is old enough. It first
-// verifies the archived copy of the events to be deleted. For events that were dropped earlier, it checks only that
-// every file is present.
+// drop signs a message that lets brokers delete their copies of archived events. The message covers every archived
+// period that ended by r.latest.
+//
+// drop first verifies the archive's copy of the events that will be deleted. For events that brokers deleted earlier,
+// it checks only that the archive's files exist.
 func (r *archiveRun) drop(ctx context.Context) error {
 	periods := slices.DeleteFunc(r.archive.Periods(), func(p archive.Period) bool {
 		return p.Until > r.latest || p.Size > r.auditLog.Signed.Size
@@ -232,7 +237,8 @@ func (r *archiveRun) drop(ctx context.Context) error {
 	return err
 }
 
-// isFiled reports whether the brokers already have the signed message for period p, and just have not acted on it yet.
+// isFiled reports whether the brokers have already received permission to delete the events of period p, so that it
+// need not be signed again.
 func (r *archiveRun) isFiled(ctx context.Context, p archive.Period) (bool, error) {
 	shown, err := cli.Read(ctx, r.Connection, (*api.Client).Archived)
 	if err != nil || shown.Newest == nil {
@@ -281,7 +287,7 @@ func (r *archiveRun) print() error {
 
 	if r.result.Added == 0 {
 		none := "no events are old enough to archive"
-		if newest.Size > 0 { // The archive already has events from earlier runs, which this run may have dropped from the brokers.
+		if newest.Size > 0 { // Say "no more" if earlier runs archived events. This run may have just told the brokers to delete those.
 			none = "no more events are old enough to archive"
 		}
 		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.Instant(r.latest+1))

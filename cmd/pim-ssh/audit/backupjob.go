@@ -25,8 +25,9 @@ func VerifyAndArchive(ctx context.Context, c *cli.Connection) error {
 	return errors.Join(err, archiveOldEvents(ctx, c))
 }
 
-// archiveOldEvents copies old events to the archive, if the policy has one. It verifies what it copies, so it is safe
-// to run even after verification failed because of a host's report.
+// archiveOldEvents copies old events to the archive, if the policy has one. The backup job calls it even if the audit
+// log failed verification, for example because of a host's report. That is safe, because archiving verifies the events
+// that it copies.
 func archiveOldEvents(ctx context.Context, c *cli.Connection) error {
 	settings := c.Policy().Archive
 	if settings == nil {

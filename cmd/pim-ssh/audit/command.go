@@ -65,7 +65,8 @@ func carryIntoHints(cmd *cobra.Command, flag string, value *string) {
 // readsLog matches the commands that hints suggest for reading the audit log.
 var readsLog = text.LazyRegexp(`pim-ssh audit (verify|grants|list|show|archive)\b`)
 
-// WithFlag adds a flag to each command in a hint that reads the audit log, unless the value is empty or the hint has it.
+// WithFlag adds "flag value" to each pim-ssh audit command in an error's hint (see readsLog). It returns the hint
+// unchanged if value is empty, or if the hint already has that flag and value.
 func WithFlag(hint, flag, value string) string {
 	if value == "" || strings.Contains(hint, " "+flag+" "+value) {
 		return hint

@@ -99,8 +99,8 @@ func tellCoverage(env *cli.Env, s *reader.Selection) {
 	}
 }
 
-// formatOfOut infers the output format from the file extension of --out. It returns the chosen argument instead if a
-// flag set the format, or if the extension is not among formats.
+// formatOfOut returns the output format that the --out file's extension implies, such as "csv" for grants.csv. If the
+// user set a format explicitly, or the extension is not in formats, it returns chosen.
 func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {
 	extension := strings.ToLower(strings.TrimPrefix(filepath.Ext(cmd.Flag("out").Value.String()), "."))
 	if slices.ContainsFunc([]string{"format", "json", "output"}, cmd.Flags().Changed) || !slices.Contains(formats, extension) {

@@ -18,8 +18,8 @@ const (
 	// widestCell is the length at which the table truncates user-written text. One long text would otherwise widen
 	// every row.
 	widestCell = 100
-	// minTableWidth is the narrowest terminal in which all columns are readable. A narrower one gets a card for each grant,
-	// because an auditor cannot do without any of them.
+	// minTableWidth is the terminal width that the table of grants needs. On a narrower terminal, each grant is printed
+	// as a list of fields instead. Hiding columns is not an option, because an auditor needs them all.
 	minTableWidth = 160
 )
 

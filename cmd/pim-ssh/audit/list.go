@@ -111,8 +111,9 @@ func (l *listing) add(e reader.Event, row summary.Event) error {
 	return nil
 }
 
-// flush prints the buffered rows, and marks with "!" those that failed verification. It also marks every row from the
-// given index onwards, because some faults are detected only at the end of the audit log.
+// flush prints the buffered rows, and marks with "!" those that failed verification. Some faults are found only after
+// the whole audit log has been read. The failed argument is the event index of such a fault, and all rows from there on
+// are marked too.
 func (l *listing) flush(failed uint64) {
 	if len(l.waiting) == 0 {
 		return
@@ -137,8 +138,8 @@ func (l *listing) flush(failed uint64) {
 	l.hasBegun = true
 }
 
-// printJSON prints an event as the audit log stores it, plus its texts and some fields from its row. A batch of reports
-// has one proof for all of its rows, so only the first row printed includes the proof.
+// printJSON prints an event as JSON, with reason codes replaced by text and with some extra fields from row. A batch of
+// host reports is one event with several rows. Its signed message is printed only once, when isFirst is set.
 func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) error {
 	leaf, err := encodeForRow(e, row, isFirst)
 	if err != nil {
@@ -181,8 +182,9 @@ func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error
 	}{e.Head(), row.Actor})
 }
 
-// whatOf returns the WHAT cell of a row. Notes in brackets say who the event is about, unless that user is the actor,
-// and when a host's report happened. They come last because scripts rely on the columns and words before them.
+// whatOf returns the text of a row's WHAT column. It may end with notes in brackets, such as "[alice at 10:31 CET]".
+// They name the user that the event is about, unless that is the actor, and give the time of what a host reported. The
+// notes come last, because scripts rely on the position of the text before them.
 func whatOf(env *cli.Env, row summary.Event) string {
 	what := shownWhat(env, row.Kind, row.What) + row.ByPasskey()
 	notes := cli.NonEmpty(cli.List(row.About()))

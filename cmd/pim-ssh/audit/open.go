@@ -10,7 +10,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// ReaderConfig connects the reader of the audit log to the user's terminal, clock and state directory.
+// ReaderConfig returns a configuration for reading the audit log that uses the user's terminal, clock and state
+// directory.
 func ReaderConfig(c *cli.Connection) (reader.Config, error) {
 	state, err := c.StateDir()
 	return reader.Config{Chain: c.Chain, Checkpoints: filepath.Join(state, "checkpoints"), Archive: c.Archive, Getenv: c.Getenv,
@@ -58,7 +59,8 @@ func openLogs(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, *
 	return c, logs, err
 }
 
-// Open opens a selection on the brokers' logs, or on the copy in a directory.
+// Open prepares s for reading events from the brokers' audit logs or, if dir is set, from a copy of the audit log in
+// that directory.
 func Open(ctx context.Context, env *cli.Env, dir string, s *reader.Selection) (*cli.Connection, error) {
 	if err := reader.CheckID(s.ID); err != nil { // reject a malformed ID before contacting any broker
 		return nil, err

@@ -100,7 +100,7 @@ type eventJSON struct {
 	Happened statement.Time   `json:"happened"`
 	Person   statement.Person `json:"person,omitzero"` // the user that the event is about
 	Passkey  string           `json:"passkey,omitzero"`
-	ID       string           `json:"id"` // the event's index, or INDEX.PLACE for a report in a batch
+	ID       string           `json:"id"` // the event's index, or INDEX.N for the Nth host report in a batch
 }
 
 func newHistoryJSON(h reader.History) historyJSON {

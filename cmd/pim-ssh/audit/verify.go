@@ -44,7 +44,9 @@ an archive, it is verified first, and every altered, truncated or missing file i
 			})
 			if err != nil {
 				return TellFailure(env, err, func(v verdict.Verdict) error {
-					if all.State == verdict.Failed { // prefer the combined verdict, which has a reason for each log
+					// Print the combined verdict if possible, because it gives the reasons for every broker's audit
+					// log.
+					if all.State == verdict.Failed {
 						v = all
 					}
 					return last.print(env, v)

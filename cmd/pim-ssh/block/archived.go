@@ -14,9 +14,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// archivedSubjects searches the archive for the SSO subjects that have used a user name, newest first. Brokers do not
-// know them if release 0.3.0 dropped the user's events, or if every broker has lost its history since. Read errors are
-// only warnings, because the caller already says what to do when no subject is found.
+// archivedSubjects searches the archive for the SSO subjects (permanent user IDs) that have used a user name, newest
+// first.
+//
+// Brokers normally remember subjects when they delete archived events. The search is needed if release 0.3.0 deleted
+// the events, or if every broker has since lost its history. Read errors are only warnings, because the caller already
+// says what to do when no subject is found.
 func archivedSubjects(ctx context.Context, c *cli.Connection, brokers *api.Client, of statement.Person) (seen []api.SeenSubject) {
 	// The call fails unless the user is an operator or auditor.
 	if dropped, err := brokers.Archived(ctx); err != nil || dropped.First == 0 {
@@ -40,7 +43,9 @@ func archivedSubjects(ctx context.Context, c *cli.Connection, brokers *api.Clien
 			return nil
 		})
 	}
-	if err != nil { // discard partial results: the unread part may have another user with that name
+	// Return nothing rather than a partial result. The rest of the archive might show that a different user has also
+	// had this name.
+	if err != nil {
 		c.Term.Warn("cannot find the subject in the archive: %s", err)
 		return nil
 	}

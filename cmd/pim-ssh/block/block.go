@@ -97,7 +97,7 @@ type change struct {
 	lift               bool
 	// Both is set if the change covers keys as well as SSO identities. Ended grants are then printed once, at the end.
 	both          bool
-	skipsReplaced bool // on unblock, leave keys that the policy has replaced blocked
+	skipsReplaced bool // if set, an unblock skips the user's old keys that the policy has replaced
 
 	revisions []*policy.Document // the current revision, and any that have not taken effect yet
 }
@@ -127,7 +127,8 @@ func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.C
 	}
 }
 
-// all blocks or unblocks each kind of credential that the name refers to. If one kind fails, the other is still tried.
+// all blocks or unblocks both the SSH keys and the SSO identities that typed.name refers to. If one of the two steps
+// fails, the other is still tried.
 func (typed change) all(ctx context.Context, c *cli.Connection) error {
 	typed = typed.forListedOwner(c)
 	keys := func() error {
@@ -158,8 +159,9 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 	return err
 }
 
-// forListedOwner widens a block of NAME@ISSUER to the whole user, if the policy lists a user with the given subject. A
-// directory knows only the subject, so that user's SSH keys would otherwise continue to work.
+// forListedOwner handles `block NAME@ISSUER --subject ID` when that subject belongs to a user whom the policy lists. It
+// returns a change that blocks that user entirely. The caller may be a directory service that knows only the subject,
+// and blocking only that would leave the user's SSH keys working.
 func (typed change) forListedOwner(c *cli.Connection) change {
 	if typed.lift || typed.subject == "" || !typed.user().FromDirectory() {
 		return typed

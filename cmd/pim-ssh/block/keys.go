@@ -79,9 +79,9 @@ func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Pers
 	return of, typed.submitWithWaiting(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.lift, Why: typed.why})
 }
 
-// withoutReplaced filters out the keys that the policy has replaced, so that unblocking a listed user leaves them
-// blocked. After a theft, the user needs their SSO identity back, but the stolen key may still be in authorized_keys
-// files.
+// withoutReplaced returns the keys to unblock for a user, leaving out old keys that the policy has replaced. For
+// example, after a key is stolen and replaced, the user is unblocked so that SSO works again. The stolen key must stay
+// blocked, because it may still be in authorized_keys files.
 func withoutReplaced(c *cli.Connection, of statement.Person, keys []statement.Key) (current []statement.Key) {
 	_, isListed := c.Policy().People[of]
 	for _, key := range keys {
@@ -173,7 +173,8 @@ func printChange(c *cli.Connection, body statement.Block) {
 	}
 }
 
-// WarnOfPoolKeys names the pools whose secret a steward's computer may hold, because host add --pool saves it there.
+// WarnOfPoolKeys warns that a steward's computer may still be able to enrol hosts in pools. If the steward ran host add
+// --pool, the pool's secret is saved on that computer.
 func WarnOfPoolKeys(c *cli.Connection, user statement.Person) {
 	doc := c.Policy()
 	for _, name := range slices.Sorted(maps.Keys(doc.Pools)) {
@@ -206,9 +207,11 @@ func ReplaceCommand(of statement.Person, key statement.Key) string {
 	return "pim-ssh user add " + string(of) + " --lost"
 }
 
-// findKeys resolves a user name, a fingerprint or a public key file to keys and their owner. For a block it searches
-// all keys that the policy has ever listed, and for an unblock the blocked keys. Blocking a current user by name
-// selects only their keys in the current and waiting revisions.
+// findKeys returns the keys that typed.name refers to, and their owner. The name may be a user name, a fingerprint or a
+// public key file.
+//
+// An unblock chooses among the blocked keys. A block chooses among all keys that the policy has ever listed, except
+// that a current user's name selects only their keys in the current and pending revisions.
 func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.Person, []statement.Key, error) {
 	name := typed.name
 	blocked := typed.lift

@@ -19,8 +19,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// savedBlocks is the list of blocks that this computer last fetched. A restore reads it, because no broker is available
-// to ask.
+// savedBlocks is a local copy of the blocked keys and SSO identities, as last fetched from the brokers. pim-ssh cluster
+// restore uses it to find the blocks that a backup lacks, because no broker is running then.
 type savedBlocks struct {
 	Keys     []broker.BlockedKey  `json:"keys"`
 	Subjects []api.BlockedSubject `json:"subjects"`

@@ -144,7 +144,9 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	case isMachine:
 		c.Term.Warn("this blocks only the jobs of %s whose sub is exactly %q; for all of them, leave out --subject", of, subject)
 		return []api.SeenSubject{{Issuer: machine.Issuer, Subject: subject}}, nil
-	case !of.FromDirectory() && subject != "": // search old revisions too: a removed user could still log in as a group member
+	// Look for the subject in old revisions too. A user who was removed from the policy may still have access through
+	// an SSO group, so it must be possible to block them.
+	case !of.FromDirectory() && subject != "":
 		revisions := slices.AppendSeq(slices.Clone(typed.revisions), c.Chain().Versions(1, policy.TopicUser(of), policy.TopicIssuers))
 		return listedSubjects(revisions, of, subject)
 	case !of.FromDirectory():
@@ -152,7 +154,9 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	case !isIssuer:
 		return nil, cli.Missing("write the user as NAME@ISSUER; to see the issuers: pim-ssh policy show",
 			"no such identity provider in the policy: %s", issuer)
-	case subject != "": // accept the subject unchecked: the name may have a new owner, and nothing may delay a block
+	// Block the given subject without checking that it belongs to this user name. The identity provider may have given
+	// the name to someone else, and a block must not be delayed.
+	case subject != "":
 		return []api.SeenSubject{{Issuer: issuer, Subject: subject}}, nil
 	}
 

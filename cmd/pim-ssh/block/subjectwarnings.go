@@ -13,8 +13,8 @@ import (
 
 // This file warns when blocking or unblocking an SSO identity may not have had the intended effect.
 
-// checkIsUsersSubject warns if a user may still have access after a block with --subject. For a blocker it returns an
-// error instead, because nobody reads the warnings of an automated hook.
+// checkIsUsersSubject warns if a user may still have access after a block with --subject. If the caller is one of the
+// policy's blockers, such as an HR system, it returns an error instead, because nobody would read the warning.
 func checkIsUsersSubject(ctx context.Context, c *cli.Connection, of statement.Person, subject string) error {
 	if subject == "" || !of.FromDirectory() {
 		return nil

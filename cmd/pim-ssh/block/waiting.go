@@ -40,8 +40,9 @@ func isWaiting(c *cli.Connection, key statement.Key) bool {
 	return revision == 0
 }
 
-// submitWithWaiting is like submitKeys, but if the brokers refuse a block that includes keys from waiting revisions, it
-// still blocks the other keys.
+// submitWithWaiting is like submitKeys, for a block that may include keys from policy revisions that are not in effect
+// yet. If the brokers refuse that block, it retries without those keys, and returns an error to say that they are not
+// blocked.
 func (typed change) submitWithWaiting(ctx context.Context, c *cli.Connection, body statement.Block) error {
 	listed := slices.DeleteFunc(slices.Clone(body.Keys), func(key statement.Key) bool { return isWaiting(c, key) })
 	err := typed.submitKeys(ctx, c, body)

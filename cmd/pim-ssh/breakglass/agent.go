@@ -24,9 +24,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// custodianAgent is an ssh-agent with the keys of the custodians who take part, from files and from ssh-agents that
-// they forwarded. Stock ssh cannot combine a forwarded ssh-agent with key files otherwise. It asks for each passphrase
-// once, and keeps the keys in memory.
+// custodianAgent is a temporary ssh-agent that offers ssh the keys of several custodians. The keys come from files and
+// from ssh-agents that custodians have forwarded, which plain ssh cannot combine by itself. custodianAgent asks for
+// each passphrase once, and keeps the keys in memory.
 type custodianAgent struct {
 	*cli.Env
 	agent.ExtendedAgent // the keys from files

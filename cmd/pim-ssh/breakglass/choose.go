@@ -17,8 +17,9 @@ var errNoKnownHosts = cli.Missing("pim-ssh host list; if no broker is reachable,
 // chooseHosts returns the named hosts, or all hosts outside pools if none is named. It also returns the policy revision
 // whose custodians can log in to them.
 //
-// A named host may have been removed, in which case it still trusts the custodians from the time of its removal. A kit
-// has only one set of custodians, so those older custodians are used only if that host is named first.
+// A removed host can be named too. It gets no policy updates, so it still trusts the custodians from the time of its
+// removal. If the first name is such a host, chooseHosts returns the revision from that time. Later names do not affect
+// the revision, because a kit has only one set of custodians.
 func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *policy.Document, err error) {
 	known, err := knownHosts(c, names)
 	if err != nil {

@@ -146,8 +146,9 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags sessionFlags
 
 var errNotAdmin = errors.New("only an operator or an auditor can announce a drill")
 
-// cannotAnnounce reports whether announcing a drill failed for a reason that the user cannot fix by requesting a role
-// or signing again. Brokers on an older rules version refuse an announcement as invalid.
+// cannotAnnounce reports whether err means that the drill cannot be announced at all, even if the user requests a role
+// or signs again. That is so if the user cannot be an admin, if no broker is available, or if the brokers' rules
+// version is too old, which they report as broker.Invalid.
 func cannotAnnounce(err error) bool {
 	kind := broker.KindOf(err)
 	return errors.Is(err, errNotAdmin) || kind == broker.Unavailable || kind == broker.Invalid
@@ -186,9 +187,9 @@ func onlyEnforcing(env *cli.Env, all []kitHost, seen []hosts.Host) []kitHost {
 	})
 }
 
-// stopAgent is the script that the drill's first login runs as root. It stops the agent, reads a line with the second
-// login's failures, and restarts the agent, even if its input ends first. If the script itself is killed, a systemd
-// timer restarts the agent.
+// stopAgent is the script that a drill runs as root, to test that break-glass works without pim-hostd. It stops
+// pim-hostd, and waits while the drill tries a second login. It then reads that login's failures from standard input,
+// and restarts pim-hostd, even if the input was closed. If the script is killed, a systemd timer restarts pim-hostd.
 const stopAgent = `set -u
 back="systemctl start pim-hostd.socket pim-hostd.service"
 systemd-run --quiet --collect --unit=pim-breakglass-drill --on-active=300 $back ||

@@ -58,8 +58,9 @@ func (k kit) whoCanLogIn() string {
 	return k.quorum() + " (key holders) can log in together and become root."
 }
 
-// withoutTheFolder returns the instructions for logging in without the kit, in which ssh asks for the server's
-// fingerprint. No known_hosts file has a key for the HostKeyAlias, so an outdated key cannot make ssh refuse.
+// withoutTheFolder returns the instructions for logging in without the kit's files. The command uses a HostKeyAlias
+// that is in no known_hosts file. ssh therefore always asks for the server's fingerprint, and cannot refuse because of
+// an outdated host key.
 func (k kit) withoutTheFolder() []string {
 	return slices.Concat(
 		[]string{
@@ -191,8 +192,9 @@ func (k kit) servers() []string {
 	return lines
 }
 
-// lines formats the host's name, fingerprint and addresses, on one line if they fit. A deployment that uses ECDSA may
-// need two fingerprints, because ssh shows the Ed25519 key's unless the client or the server is in FIPS mode.
+// lines formats the host's name, fingerprint and addresses, on one line if they fit. If the deployment uses ECDSA, it
+// lists two fingerprints: ssh normally shows the Ed25519 host key, but shows the ECDSA key if either side is in FIPS
+// mode.
 func (h kitHost) lines(width int, keyType statement.KeyType) []string {
 	addresses := strings.Join(h.addresses, " ")
 	usual := h.fingerprint(statement.Ed25519)

@@ -38,7 +38,9 @@ type kitHost struct {
 	name      statement.HostName
 	addresses []string // IP addresses, or names that did not resolve, as host or [host]:port
 	keys      []statement.Key
-	inPool    bool // a pool's host chooses its own address, so its keys are trusted only for its name
+	// inPool is set for a host in a pool. Such a host could claim any address, so the kit's known_hosts lists its keys
+	// only under its name.
+	inPool bool
 }
 
 // viaScript is the kit's "via" script, which connects through a bastion.
@@ -311,7 +313,7 @@ func (h kitHost) fingerprint(preferred statement.KeyType) string {
 	return h.keys[max(at, 0)].Fingerprint()
 }
 
-// writeForSSH writes the files that ssh reads into a directory.
+// writeForSSH writes the kit's files for ssh, such as known_hosts, to dir.
 func (k kit) writeForSSH(dir string) error {
 	for name, text := range k.filesForSSH() {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

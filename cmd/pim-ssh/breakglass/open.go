@@ -113,8 +113,8 @@ func kitToOpen(ctx context.Context, env *cli.Env, host string, flags sessionFlag
 		names = append(names, flags.via)
 	}
 	k, err := newKit(ctx, env, names)
-	// Fall back to the key files if no hosts are known. A user with a new key cannot list hosts until that key is in
-	// the policy.
+	// If this computer knows no hosts, build a minimal kit from the --key files. This happens to a user with a new SSH
+	// key, who cannot fetch the list of hosts until that key is in the policy.
 	if errors.Is(err, errNoKnownHosts) && len(flags.keys) > 0 {
 		return kitFromKeys(ctx, env, host, flags.keys)
 	}

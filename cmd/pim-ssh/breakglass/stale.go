@@ -20,16 +20,19 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// A kit is stale when the custodians or the hosts that it lists have changed since it was made. Adding a host does not
-// make it stale: the same keys open that host, and ssh asks for its fingerprint. A kit's own files say what it has, so
-// kits of older releases can be checked too.
+// This file detects stale break-glass kits. A kit is stale if its custodians, or any host that it lists, have changed
+// since it was created. A new host does not make it stale: the same custodian keys work there, and ssh just asks for
+// the host's fingerprint. The check reads only the kit's ordinary files, so it also works on kits from older releases.
 
 // comparedFiles are the kit files that kit.changes reads. hosts.txt exists only if the lists did not fit on page.txt.
 var comparedFiles = []string{"known_hosts", "page.txt", "hosts.txt"}
 
-// changes compares the kit in dir with k. It returns the reasons why that kit is stale, and the hosts of k that it does
-// not list. If allHosts is set, unlisted hosts are acceptable, but extra hosts make the kit stale. Otherwise k has the
-// hosts that the user named, and the kit must list them all.
+// changes compares the stored kit in dir with the up-to-date kit k, and returns the reasons why the stored kit is
+// stale.
+//
+// If allHosts is set, k covers the whole fleet. A host that only the stored kit has then makes it stale, while a host
+// that only k has is just returned in unlisted. Otherwise k has the hosts that the user named, and the stored kit is
+// stale unless it has them all.
 func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []statement.HostName, err error) {
 	files := map[string]string{}
 	for _, name := range comparedFiles {
@@ -171,8 +174,8 @@ func lastKitDir(env *cli.Env) (string, error) {
 	return filepath.Join(state, "kit"), err
 }
 
-// remember saves a local copy of a kit that covers all hosts. The kit itself goes into safes, so later staleness checks
-// use this copy.
+// remember saves a copy of a kit for the whole fleet in the state directory. Later commands use the copy to check
+// whether the kit is stale, because the original is locked away in safes.
 func remember(env *cli.Env, files map[string]string) error {
 	dir, err := lastKitDir(env)
 	for _, name := range comparedFiles {
@@ -183,8 +186,8 @@ func remember(env *cli.Env, files map[string]string) error {
 	return err
 }
 
-// WithKitWarning makes the commands below cmd warn afterwards if the last kit that this account made is stale. That
-// reads every saved host, so in a large fleet it is skipped for commands that name or filter hosts.
+// WithKitWarning makes cmd's subcommands end with a warning if the user's last break-glass kit is stale. The check
+// reads every saved host. In a large fleet, it is therefore skipped for commands that concern only some hosts.
 func WithKitWarning(env *cli.Env, cmd *cobra.Command) *cobra.Command {
 	cmd.PersistentPostRun = func(ran *cobra.Command, args []string) {
 		isAboutSome := cmd.Name() == "host" && (len(args) > 0 || ran.Flags().Changed("label"))

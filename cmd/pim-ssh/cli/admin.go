@@ -32,8 +32,8 @@ func (c *Connection) Update(ctx context.Context) error {
 	return nil
 }
 
-// Policy returns the current revision as it applies to the user, including the admin roles that they held at the last
-// Update.
+// Policy returns the current policy revision. If the user had a grant for an admin role at the last Update, the
+// returned document treats them as such an admin.
 func (c *Connection) Policy() *policy.Document {
 	return c.Client.Policy().Holding(c.Person(), slices.Collect(maps.Keys(c.admin.until))...)
 }

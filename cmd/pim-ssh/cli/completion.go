@@ -63,8 +63,8 @@ func CompleteFirst(env *Env, candidates ...Candidates) cobra.CompletionFunc {
 	}
 }
 
-// Quietly runs the work of a completion: with the saved policy, without prompts or messages, and for a short time. It
-// does nothing if the user has not joined a deployment.
+// Quietly calls work in a way that suits shell completion: it uses the saved policy, disables prompts and messages, and
+// sets a short timeout. It does nothing if the user has not joined a deployment.
 func (e *Env) Quietly(ctx context.Context, work func(context.Context, *Connection)) {
 	e.Quiet = true
 	e.NoInput = true

@@ -55,8 +55,10 @@ func (e *Env) Connect(ctx context.Context) (*Connection, error) {
 	return c, nil
 }
 
-// Connected returns a RunE that connects and then calls run. A command that checks its flags calls Connect itself after
-// that check, so that a usage error has the same exit code whether or not a broker answers.
+// Connected returns a cobra RunE function that connects to the brokers and then calls run.
+//
+// Do not use it for a command that validates its flags. Validate first and then call Connect, so that a usage error has
+// the same exit code whether or not a broker answers.
 func (e *Env) Connected(run func(ctx context.Context, c *Connection, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := e.Connect(cmd.Context())

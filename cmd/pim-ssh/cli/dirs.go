@@ -52,7 +52,7 @@ func (e *Env) xdgDir(variable, underHome string) (string, error) {
 func (e *Env) RuntimeDir() (string, error) {
 	dir := e.profileDir(e.runtimePath())
 	mkdir := os.Mkdir
-	if e.Windows { // on Windows, logging in does not create the parent directory
+	if e.Windows { // Create the parent directory too. On Unix it exists once the user has logged in, but on Windows it may not.
 		mkdir = os.MkdirAll
 	}
 	if err := mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {

@@ -23,10 +23,12 @@ type Env struct {
 	Now            func() time.Time
 	Random         io.Reader
 	UID            int
-	Windows        bool   // running on Windows, where Getenv is a WindowsEnvironment
-	OtherHome      bool   // OtherHome is set on Windows if HOME is not the user's profile folder. ssh expands ~ in an Include to HOME.
-	HostAgent      string // socket of the pim-hostd on this machine, for pim-ssh sudo
-	LookupHost     func(ctx context.Context, name string) (addresses []string, err error)
+	Windows        bool // running on Windows, where Getenv is a WindowsEnvironment
+	// OtherHome is set on Windows if HOME differs from the user's profile folder. An Include line in ssh_config then
+	// cannot use ~ for the profile folder, because ssh expands ~ to HOME.
+	OtherHome  bool
+	HostAgent  string // socket of the pim-hostd on this machine, for pim-ssh sudo
+	LookupHost func(ctx context.Context, name string) (addresses []string, err error)
 
 	// Dial is used to check that an address is reachable before the user signs it.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)

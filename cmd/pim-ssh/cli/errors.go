@@ -72,7 +72,8 @@ func (e *TimedOut) Error() string {
 	return fmt.Sprintf("timed out waiting for an approver to answer %s", cmp.Or(string(e.Request), "your request"))
 }
 
-// ErrNo makes a command exit with 1 and print nothing. It is the answer "no" to a program that runs pim-ssh as a test.
+// ErrNo makes a command exit with code 1 and print nothing. It is how pim-ssh answers "no" when ssh runs it as a "Match
+// exec" condition.
 var ErrNo = errors.New("no")
 
 // ErrProviderDown is wrapped in errors about an unavailable identity provider or mobile approval server, to distinguish
@@ -198,7 +199,7 @@ var currentSpelling = strings.NewReplacer(
 	"pim-ssh return ", "pim-ssh cancel ",
 )
 
-// Hint returns the hint of a refusal, with commands spelt as in the help.
+// Hint returns an error's hint, with old command names replaced by the current ones.
 func Hint(refused *broker.Error) string { return currentSpelling.Replace(refused.Hint) }
 
 func hintOf(err error) string {

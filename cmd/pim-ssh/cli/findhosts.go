@@ -80,8 +80,9 @@ func (e *Env) IsLargeFleet() bool {
 	return err == nil && hoststore.ReadProgress(dir).IsLarge
 }
 
-// HostWords suggests host names and labels (KEY=VALUE) that start with prefix, among the hosts that match filter. In a
-// large fleet they come from a broker, unverified. In a small fleet, a broker is asked only if no saved host matches.
+// HostWords returns completions for prefix: the names and labels (KEY=VALUE) of hosts that match filter. In a large
+// fleet it asks a broker, and does not verify the answer. In a small fleet it uses the hosts saved on this computer,
+// and refreshes them only if none matches.
 func (c *Connection) HostWords(ctx context.Context, filter api.HostFilter, prefix string) (names, labels []string) {
 	if !c.IsLargeFleet() {
 		names, labels = c.savedHostWords(filter, prefix)

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// UnverifiedGrants returns the active and scheduled grants that the brokers show to the user. They are only good for
-// a warning.
+// UnverifiedGrants returns the active and scheduled grants that the brokers show to the user. Their signatures are not
+// checked, so use the result only for warnings.
 func (c *Connection) UnverifiedGrants(ctx context.Context) ([]api.GrantView, error) {
 	return Read(ctx, c, (*api.Client).Grants)
 }
@@ -52,8 +52,8 @@ func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []a
 	return now
 }
 
-// CouldHonour reports whether a grant applies to a host, or could still apply there if the host were offline and had
-// missed later policy revisions. host is the zero value if name is not enrolled.
+// CouldHonour reports whether a host might accept a grant. It considers every policy revision since the request,
+// because an offline host may still be using an older one. host is the zero value if name is not enrolled.
 func (c *Connection) CouldHonour(view api.GrantView, name statement.HostName, host client.Host) bool {
 	token := summary.Body[statement.HostToken](host.Enrolment.Token)
 	token.Name = name

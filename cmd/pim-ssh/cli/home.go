@@ -35,8 +35,8 @@ func (e *Env) CheckOwnHome() error {
 // setupCommands write to ~/.ssh, or depend on the user's own runtime directory. Root cannot run them for another user.
 var setupCommands = []string{"init", "join", "login", "logout", "setup", "match", "policy require-mfa"}
 
-// checkMayUse lets root use a directory in another user's home only if the directory already exists, is not root's, and
-// the command is not one of setupCommands.
+// checkMayUse returns an error if root, running with another user's HOME, must not use dir. Root may use dir only if it
+// already exists and is not owned by root, and never for one of setupCommands.
 func (e *Env) checkMayUse(dir string) error {
 	refusal := e.CheckOwnHome()
 	if refusal != nil && ownerOf(dir) != 0 && !slices.Contains(setupCommands, strings.TrimPrefix(e.Command, "account ")) {
@@ -53,9 +53,9 @@ func (e *Env) KeepOwner() {
 	}
 }
 
-// handOver changes the owner of a file, and of any new directories above it, to the owner of the configuration or state
-// directory that contains it. The state directory may belong to another profile, because reading a profile can also
-// repair its files.
+// handOver gives a file that root has created to the user who owns the enclosing configuration or state directory. It
+// does the same for the directories in between. It recognises the state directory of any profile, because merely
+// reading another profile can repair, and so rewrite, its files.
 func (e *Env) handOver(path string) {
 	config, _ := e.ConfigDir() // if this fails, nothing is saved in that directory anyway
 	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {

@@ -27,7 +27,8 @@ func FindHost(hosts map[statement.HostName]client.Host, asked string) (client.Ho
 		return host.Token.Pool == "" && slices.ContainsFunc(host.Token.Addresses,
 			func(address string) bool { return hostaddr.Normalize(address) == normal })
 	}
-	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also matches on another port
+	// As a second choice, accept a host whose name or address matches apart from the port.
+	answers := func(host client.Host) bool { return host.AnswersTo(asked) }
 	for _, fits := range []func(client.Host) bool{hasAddress, answers} {
 		if at := slices.IndexFunc(newestFirst, fits); at >= 0 {
 			return newestFirst[at], nil

@@ -20,7 +20,7 @@ import (
 // Format is how results are printed.
 type Format string
 
-// The closed set of formats. The zero value is text.
+// The output formats. An empty Format means Text.
 const (
 	Text Format = "text"
 	JSON Format = "json"
@@ -133,7 +133,7 @@ func (o OutputFlag) Set(text string) error {
 	return nil
 }
 
-// String returns "", so that help shows the default only under --out.
+// String returns "", so that help shows no default value for -o. The default file name is already shown for --out.
 func (o OutputFlag) String() string { return "" }
 
 // Type names the value in help texts.

@@ -56,8 +56,8 @@ func (e *Env) profileHint() string {
 	return "choose one with --profile NAME; this computer has: " + cmp.Or(strings.Join(e.Profiles(), ", "), "none")
 }
 
-// profileDir maps one of the default profile's directories to the current profile's. The two are siblings, so that each
-// can be moved or deleted on its own.
+// profileDir returns the current profile's version of a directory, such as ~/.config/pim-ssh-work for
+// ~/.config/pim-ssh. Profiles' directories are not nested, so that each can be moved or deleted on its own.
 func (e *Env) profileDir(dir string) string {
 	if e.ProfileName() == DefaultProfile {
 		return dir

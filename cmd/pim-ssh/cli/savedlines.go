@@ -24,9 +24,9 @@ func (e *Env) SavedLines(kind invite.Kind) (SavedLines, error) {
 	return SavedLines{filepath.Join(state, string(kind)+"-lines")}, nil
 }
 
-// AddressKey returns a second name under which a host's join code is saved. It is needed because ssh has already
-// replaced an alias with its address when it runs pim-ssh. The result is still an address, and can never collide with a
-// host name.
+// AddressKey returns the name, "[host]:port", under which a join code is saved for a host's address. The brackets keep
+// it from colliding with a host name. Join codes are saved by address as well as by name, because ssh replaces an alias
+// with its address before it runs pim-ssh.
 func AddressKey(address string) string {
 	host, port := hostaddr.Split(address)
 	return "[" + host + "]:" + port

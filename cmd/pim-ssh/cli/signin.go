@@ -32,7 +32,8 @@ func (c *Connection) FinishSignIn(ctx context.Context, s client.SignIn) (*policy
 	if err != nil {
 		return nil, err
 	}
-	// Save the key: the policy lists it, so it still works after the SSO session expires.
+	// If the policy lists the key that was used for this login, save it as the user's key. Commands can then still use
+	// it after the SSO session expires.
 	if says.Listed && c.Settings.Person != says.Person {
 		c.Settings = Settings{Person: says.Person, Key: s.KeyName}
 	}
@@ -60,8 +61,8 @@ func (c *Connection) WithSignIn(ctx context.Context, check func() error) error {
 	return check()
 }
 
-// showSigner prints a possible cause of a refusal: the user logged in with SSO but without a key that the policy lists,
-// and so lacks the rights given to them by name.
+// showSigner prints a possible cause of a refusal. Rights that the policy gives to a user by name require one of that
+// user's listed keys. A user who logged in with SSO and a different key does not have those rights.
 func (e *Env) showSigner(err error) {
 	c := e.client
 	kind := broker.KindOf(err)

@@ -107,8 +107,8 @@ func (e *Env) Until(t statement.Time) string {
 	return e.Instant(t) + " (" + distance(t, e.Clock(), "%s left") + ")"
 }
 
-// Instant formats t without its distance from now. A pipe gets RFC 3339 in UTC. A terminal gets local time, with the
-// date unless it is today.
+// Instant formats t as an absolute time, with no suffix such as "3m ago". Piped output uses RFC 3339 in UTC. A terminal
+// shows local time, with the date unless it is today.
 func (e *Env) Instant(t statement.Time) string {
 	if e.Term.Columns() == 0 {
 		return t.String()
@@ -121,8 +121,8 @@ func (e *Env) Instant(t statement.Time) string {
 	return local.Format("2006-01-02 15:04 MST")
 }
 
-// utcInstant matches an RFC 3339 time in UTC. It also matches everything from the start of a path onwards, so that
-// localTimes leaves a time inside a command unchanged.
+// utcInstant matches an RFC 3339 time in UTC. The first alternative consumes the rest of the line after a slash. That
+// keeps localTimes from rewriting a time in the arguments of a command such as /usr/bin/date.
 var utcInstant = text.LazyRegexp(`/.*|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 
 // localTimes reformats the UTC times in a message with Instant. It is for messages from code that does not know the
@@ -153,7 +153,8 @@ func (e *Env) timeCell(t statement.Time, inPipe, future string) term.Cell {
 	return term.Cell{Text: inPipe, OnTerminal: distance(t, e.Clock(), future)}
 }
 
-// distance says how far t is from now, using the format future if t is later. It omits seconds for a minute or more.
+// distance formats t relative to now, such as "3m ago". For a later time it uses the format string in future, such as
+// "in %s". Seconds are shown only for less than a minute.
 func distance(t, now statement.Time, future string) string {
 	d := now.Sub(t)
 	format := "%s ago"

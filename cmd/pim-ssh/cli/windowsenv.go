@@ -6,7 +6,7 @@ import "cmp"
 func WindowsEnvironment(getenv func(string) string) func(string) string {
 	return func(name string) string {
 		switch name {
-		case "HOME": // OpenSSH for Windows ignores HOME too
+		case "HOME": // use the profile folder even if HOME is set, as OpenSSH for Windows does
 			return getenv("USERPROFILE")
 		case "XDG_CONFIG_HOME":
 			return getenv("APPDATA")

@@ -23,7 +23,7 @@ func ShortID[T ~string](id T) string {
 // List joins names with commas.
 func List[T ~string](names []T) string { return text.Join(names, ",") }
 
-// Strings turns names into strings, such as the lines of a card.
+// Strings converts a slice of any string type to []string.
 func Strings[T ~string](names []T) []string { return text.Strings(names) }
 
 // NonEmpty returns a slice that holds only text, or nil if text is empty.

@@ -30,9 +30,9 @@ type addedJSON struct {
 	State   string                 `json:"state"` // "added", or the pending revision's state: "waiting" or "announced"
 }
 
-// addLines adds the brokers that printed these join codes to the policy, sends them that policy, and makes them cluster
-// members. It can be rerun without any saved state, because the policy, the new brokers and the cluster each show
-// whether their step is done.
+// addLines implements cluster add with join codes. It adds each new broker to the policy, sends it that policy, and
+// makes it a cluster member. Each step checks whether it has already been done, so the command can be rerun without
+// saving its progress.
 func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []string) error {
 	if flags.disk != "" {
 		return cli.Usage("leave out --disk", "--disk cannot be used with a join code")
@@ -143,8 +143,8 @@ func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFl
 		return nil
 	}
 
-	// If the policy already lists the new brokers, Edit would only update the local policy.yaml. Skip that step if the
-	// operator has no usable file.
+	// If the signed policy already lists the new brokers, all that is left is to update the local policy.yaml. That is
+	// optional, so do not fail if the operator has no usable copy of the file.
 	isListed := !slices.ContainsFunc(added, func(b *api.InvitedBroker) bool { return c.Policy().Brokers[b.Name] != b.Entry() })
 	if isListed && policycmd.CheckEditable(ctx, c, flags, change) != nil {
 		return "", nil
@@ -157,8 +157,8 @@ func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFl
 	return outcome.State, nil
 }
 
-// admit sends the policy to a new broker that the policy lists. The broker then creates its disk ID, with which admit
-// adds it to the cluster.
+// admit makes a new broker a cluster member, once the policy lists it. It first sends the broker the policy. The broker
+// then creates its storage and returns that storage's disk ID, which is needed to add it to the cluster.
 func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.InvitedBroker) error {
 	if b.IsWaiting() {
 		if err := b.HandOver(ctx, api.Handover{Policies: c.Chain().Export(), Join: true}); err != nil {
@@ -170,9 +170,9 @@ func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.Inv
 	if err != nil {
 		return err
 	}
-	// Skip a broker that is already a member with this disk. For a broker that bootstrapped the cluster, the status
-	// shows its current disk, which may not be the member's. In that case, submit the change and let the brokers
-	// decide.
+	// There is nothing to do if the broker is already a member with this disk ID. That cannot be checked for one of the
+	// cluster's founding brokers: it reports its own disk ID, which may differ from the one that it joined with. In
+	// that case, submit the change and let the brokers decide.
 	if view := views[b.Name]; view.Disk == b.Disk && !view.Founding &&
 		(view.Membership == flags.membership() || (view.Membership == api.MembershipCatchingUp && !flags.watching)) {
 		return nil

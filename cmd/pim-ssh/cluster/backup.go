@@ -166,9 +166,12 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		if err == nil {
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
 		}
-		// If the audit log lacks events that this computer saw earlier, back up what is left. Do so only for the
-		// longest of the brokers' logs: it is compared with all the others, which shows that every broker has lost the
-		// events. Do not save the log's checkpoint, because that would overwrite the evidence of the loss.
+		// If the brokers have lost events that this computer saw earlier, still back up what is left. Do this only for
+		// the first audit log, which is the longest: verification compares it with all the others, so no broker has the
+		// events.
+		//
+		// Do not save this log's checkpoint. It would overwrite the earlier checkpoint, which is the evidence of the
+		// loss.
 		if i == 0 && auditlog.LacksEvents(err) {
 			auditLog.wentBack = true
 			if written, err = write(auditLog); err == nil {
@@ -195,7 +198,9 @@ type brokerAuditLog struct {
 	env    *cli.Env
 	checks verifylog.AuditLog
 
-	wentBack bool // the log has lost events, so do not compare it with earlier audits and backups
+	// wentBack is set once the audit log is known to have lost events. Verification then skips the comparison with
+	// earlier audits and backups, which would fail.
+	wentBack bool
 }
 
 // verify verifies the audit log, starting after the given snapshot, and passes each event to the take callback. The
@@ -254,7 +259,8 @@ func writeFile(r brokerAuditLog, path string, keys []age.Recipient) (backupJSON,
 // log can then be backed up and restored even if the brokers' clocks ran ahead.
 const noLimit = statement.Time(1) << 40
 
-// warnOfFaults warns about problems that fail an audit, but must not prevent a backup or a restore.
+// warnOfFaults warns if a host was shown a different audit log, or if the newest event is dated in the future. These
+// problems make an audit fail, but must not prevent a backup or a restore.
 func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 	if err := found.CheckHosts(); err != nil {
 		env.Term.Warn("%v; pim-ssh audit verify fails until a restore explains this", err)
@@ -265,8 +271,9 @@ func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 	}
 }
 
-// writeEncrypted writes an encrypted file atomically. Callers must first check that the file does not exist.
-// Guaranteeing that here would need a hard link, which the file systems of USB sticks do not support.
+// writeEncrypted writes an encrypted file atomically. It overwrites any existing file, so callers must check first that
+// there is none. Refusing to overwrite atomically would need a hard link, which the file systems of USB sticks do not
+// support.
 func writeEncrypted(path string, kind backup.Kind, head backup.Head, keys []age.Recipient,
 	fill func(*backup.Writer) error) error {
 	return atomicfile.WriteStream(path, 0o600, func(file io.Writer) error {

@@ -21,7 +21,9 @@ func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) e
 	if c.Person() != policy.BackupJob {
 		return cli.Usage("the same command without --job", "only the user pim-ssh-backup can use --job")
 	}
-	if err := os.MkdirAll(path, 0o700); err != nil { // without the directory, the first run would write a single file
+	// Create the directory first. writeBackup makes incremental backups only if path is a directory, and would
+	// otherwise write a single file.
+	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
 

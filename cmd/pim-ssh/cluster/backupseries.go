@@ -73,8 +73,8 @@ func (s series) add(r brokerAuditLog) (backupJSON, error) {
 	return result, nil
 }
 
-// write verifies the audit log, starting after the given snapshot, and writes the new events as one part of the backup
-// series.
+// write adds one file to an incremental backup, with the events since the previous file. It verifies the events as it
+// goes, starting from the given state snapshot.
 func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
 	head := backup.Head{Signed: r.Signed.Text, After: plan.after}
 	if plan.after.Size == 0 {
@@ -100,8 +100,10 @@ func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryove
 	})
 }
 
-// plan decides whether to continue the newest series or start a new one. It also adds that series' last checkpoint to
-// r's checks, so that verification fails if the audit log has lost events and no restore explains it.
+// plan decides whether to add to the newest series of incremental backups, or to start a new series with a full backup.
+//
+// It also adds the previous backup's checkpoint to r.checks. Verification then fails if the audit log has lost events
+// since that backup, unless a restore explains the loss.
 func (s series) plan(r *brokerAuditLog) (partPlan, error) {
 	newest := s.dir.Newest
 	next := partPlan{Series: s.dir.Begin()}
@@ -144,7 +146,8 @@ func (s series) plan(r *brokerAuditLog) (partPlan, error) {
 		return partPlan{Series: newest, after: end.LogHead}, nil
 	}
 
-	// A gap in the part numbers would mean that the directory has backup parts with unknown content.
+	// Mark the older series as redundant, but only if the series numbers are consecutive. A skipped number means that
+	// the directory has other backup files, whose content is unknown.
 	if next.Number == newest.Number+1 {
 		next.Replaces = newest.Replaces
 	}

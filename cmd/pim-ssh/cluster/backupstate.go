@@ -12,9 +12,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// verifiedState maintains a local snapshot of the state after the events that this user has verified, so that the next
-// backup replays only later events. It is stored next to the saved policy and is trusted just as much. It is never
-// written into a backup.
+// verifiedState speeds up incremental backups. It saves a snapshot of the brokers' state machine after the events
+// verified so far, so that the next backup has to replay only newer events. The snapshot is stored on this computer
+// next to the saved policy, and is equally trusted. It is never written into a backup.
 type verifiedState struct {
 	env *cli.Env
 	of  string // the directory of backups
@@ -24,8 +24,8 @@ type verifiedState struct {
 	pending [][]byte // events since the last point at which a snapshot can be taken
 }
 
-// maxPending limits how many events are buffered until the next point at which a snapshot can be taken. Once it is
-// reached, the snapshot stops advancing.
+// maxPending limits how many events verifiedState buffers while it waits for a point where a snapshot is possible. If
+// the buffer fills up, later events are left out of this run's snapshot.
 const maxPending = 64 * audit.Width
 
 func (v *verifiedState) path() (string, error) {
@@ -37,8 +37,9 @@ func (v *verifiedState) path() (string, error) {
 	return filepath.Join(state, "backups", statement.HashOf([]byte(dir)).String()), err
 }
 
-// load returns the saved snapshot, or nil if it is unusable. A usable snapshot covers a prefix of the audit log, and
-// ends at or before index. The broker must also still have all later events.
+// load returns the snapshot that the previous backup saved, or nil if verification cannot resume from it. The snapshot
+// must match the start of r's audit log, and cover no more than index events. The broker must also still have every
+// event after the snapshot.
 func (v *verifiedState) load(r brokerAuditLog, index uint64) *carryover.Carryover {
 	path, err := v.path()
 	if err != nil || index == 0 {
@@ -66,7 +67,8 @@ func (v *verifiedState) begin(from *carryover.Carryover) (err error) {
 	return err
 }
 
-// add buffers the next event. When a snapshot can be taken after it, add applies all buffered events to the builder.
+// add buffers the next event. A snapshot is possible only at the end of a command, and at a multiple of audit.Width
+// events. At each such point, add applies the buffered events to the snapshot.
 func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	if len(v.pending) == maxPending {
 		return nil

@@ -230,9 +230,10 @@ func submitChange(ctx context.Context, c *cli.Connection, body statement.Cluster
 	return c.Submit(ctx, body)
 }
 
-// diskOf returns the disk ID with which a broker is a cluster member, or "" for a founding broker's original disk. It
-// also warns about the risks of removing the broker. If the answering broker reports a wrong disk, the others reject
-// the removal, because no member has that disk.
+// diskOf returns the disk ID that is needed to remove a broker from the cluster, and warns about the risks of the
+// removal. The ID is "" if the broker founded the cluster and still has its original disk.
+//
+// The ID is one broker's unverified answer. That is safe, because the other brokers reject a removal with a wrong ID.
 func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (statement.Disk, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {

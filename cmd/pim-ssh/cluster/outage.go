@@ -52,8 +52,10 @@ func showReachable(ctx context.Context, env *cli.Env, cause error) error {
 }
 
 // explainOutage returns an error that says which brokers to start, if some are running but none is ready. Otherwise it
-// returns the original error, which describes a wrong address or key better. It assumes that every broker votes,
-// because only a working cluster can list its voters.
+// returns cause, which is more helpful if the real problem is a wrong address or key.
+//
+// To work out the majority, it assumes that all brokers are voters, because the real list of voters is unavailable
+// during an outage.
 func explainOutage(brokers []reachableJSON, cause error) error {
 	var down []statement.BrokerName
 	for _, b := range brokers {

@@ -226,9 +226,9 @@ func (r *restoration) sign(ctx context.Context) error {
 	return errors.Join(noteEpoch(r.Env, epoch), r.print(body))
 }
 
-// allReadRestoreFields reports whether the brokers and every host in the backup understand the restore fields that
-// rules version 7 added. Older hosts work under that version, but would never sync with the brokers again after a
-// restore that they cannot parse.
+// allReadRestoreFields reports whether a restore message may use the fields that rules version 7 added. The brokers and
+// every host in the backup must understand them. Checking the rules version is not enough, because older hosts keep
+// working under version 7. If such a host could not parse the restore, it would never sync again.
 func allReadRestoreFields(state *fsm.State) bool {
 	return state.Rules() >= feature.StatementsOf040 && !slices.ContainsFunc(state.Hosts(), func(h fsm.EnrolledHost) bool {
 		return h.Readiness == nil || releaseBeforeRules7.MatchString(h.Readiness.Version)

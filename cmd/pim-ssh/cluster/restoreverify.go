@@ -90,8 +90,9 @@ func otherBackupHint(err error) string {
 	return "use a different backup"
 }
 
-// raiseRules raises the rules version to the one that the next policy revision requires. If the backup has a lower
-// version, the version was raised after the backup, so the operator signs that change again.
+// raiseRules raises the restored state's rules version to the one that the next policy revision requires. This is
+// needed if the cluster's version was raised after the backup was taken. That change was lost, so the operator signs it
+// again.
 func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	next, _ := r.Chain().At(state.Chain().Ref().Revision + 1)
 	needed := policy.RulesFor(next.V)
@@ -107,9 +108,11 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	return nil
 }
 
-// signNextRules signs an increase of the rules version, backdated to this point in the audit log and with a key that
-// the policy listed then. Using the current time would restart the delay of every later policy revision on each attempt
-// to restore.
+// signNextRules signs a message that raises the rules version by one. The message is backdated to the restored state's
+// time, and signed with a key that the policy listed then.
+//
+// The delay of each later policy revision is counted from the last event. If the message had the current time, every
+// attempt to restore would restart those delays.
 func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (statement.Proof, error) {
 	head, err := r.Head(statement.KindCluster, client.FilingLife)
 	if err != nil {
@@ -135,8 +138,9 @@ func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (stat
 		"raising the version needs a key that revision %d lists for you, and none was found", then.Revision)
 }
 
-// adoptAnnounced adopts a delayed revision that is newer than the backup. The delay is measured from the backup's last
-// event, because there may have been no broker to announce the revision.
+// adoptAnnounced puts into effect a policy revision that is waiting for its delay to pass, or returns an error if it is
+// too early. A delay normally starts when brokers announce the revision. For a revision that is newer than the backup,
+// no broker may have been running, so it starts at the backup's last event.
 func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	announced, is := state.Announced()
 	if !is {
@@ -156,8 +160,9 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	return r.add(state, announced.Proof, announced.From)
 }
 
-// checkStewardsDelay returns an error if a revision's stewards.delay has not passed yet, or if hosts could never
-// receive the revision. They accept a delayed revision only from a broker whose key they already know.
+// checkStewardsDelay returns an error if a revision's stewards.delay has not passed yet. It also refuses a revision
+// that replaces every broker. Hosts accept a delayed revision only from a broker that they already know, so they could
+// never receive that revision.
 func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.Announced) error {
 	next, _ := r.Chain().At(announced.Revision)
 	keepsBroker := false
@@ -186,8 +191,11 @@ func (r *restoration) cosignHint() string {
 		"--key KEY; then rm %s, and run pim-ssh login FILE --no-sso", filepath.Join(dir, "chain"))
 }
 
-// explainRefusal replaces the hint of a refused revision with one that works while no broker is running. A revision
-// that leaves no voting broker has never reached a broker or a host, so the stewards can safely sign a replacement.
+// explainRefusal handles a policy revision that is refused during a restore. It replaces the error's hint with one that
+// works while no broker is running.
+//
+// If the revision would leave no voting broker, the hint is to sign it again. That is safe, because no broker or host
+// can have accepted such a revision.
 func (r *restoration) explainRefusal(revision uint64, err error) error {
 	if broker.ReasonOf(err).Code == "policy-waits" {
 		return cli.Denied(r.cosignHint(), "another policy revision %d was waiting at the time of the backup, and only a "+
@@ -203,8 +211,9 @@ func (r *restoration) explainRefusal(revision uint64, err error) error {
 		"revision %d: %v", revision, err)
 }
 
-// add applies a signed message that the backup lacks, and appends the resulting events. Newer policy revisions must be
-// added in this way, because the newest policy defines the brokers.
+// add applies a signed message to the restored state, and appends the resulting events to the audit log. A restore uses
+// it to catch up with policy revisions that are newer than the backup, because the newest revision says which brokers
+// to restore.
 func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.Time) error {
 	command, err := fsm.CommandFor(proof, at)
 	if err != nil {
@@ -232,9 +241,11 @@ func (r *restoration) backupEnd() statement.BackupEnd {
 	return statement.BackupEnd{Events: r.auditLog.Signed.Size, Epoch: r.auditLog.Epoch}
 }
 
-// compare checks the backup against known checkpoints. It is normal for this computer to have seen a checkpoint later
-// than the backup. Unless --despite is given, compare refuses a backup that contradicts an earlier checkpoint or a
-// host's checkpoint, or that lacks one given with --seen.
+// compare checks the backup against known checkpoints of the audit log. Unless --despite is given, it refuses a backup
+// that contradicts a checkpoint that this computer or a host has seen.
+//
+// A checkpoint that is simply newer than the backup is normal. It is an error only if the user passed that checkpoint
+// with --seen.
 func (r *restoration) compare() (err error) {
 	config, err := audit.ReaderConfig(r.Connection)
 	if err == nil {

@@ -199,7 +199,8 @@ func checkKit(_ context.Context, c *cli.Connection) Result {
 	if b := c.Policy().Breakglass; b != nil && breakglass.HasKitFor(c.Env, *b) {
 		return present("you created one for the current custodians")
 	}
-	// Another user may have created the break-glass kit on their own computer.
+	// Report the kit as missing only if this user is the only steward. Otherwise someone else may have created it on
+	// their own computer.
 	if len(c.Policy().Stewards.People) > 1 || !c.Policy().Steward(c.Person()) {
 		return Result{State: isUnchecked, Summary: "none for the current custodians was created on this computer; " +
 			"if they have none, run: pim-ssh breakglass kit"}

@@ -39,7 +39,8 @@ func forkedHosts(ctx context.Context, c *cli.Connection) (names []statement.Host
 		return nil
 	}
 	views, _ := brokers.HostStates(ctx, "") // Ignore the error: checkCluster already reports unavailable brokers.
-	// Released agents use the same finding ID for every reason to refuse grants, so only the text identifies a fork.
+	// Recognise a fork by the finding's text. Its ID does not help, because existing releases of pim-hostd use one ID
+	// for every reason to refuse grants.
 	isFork := func(f hoststate.Finding) bool { return strings.Contains(f.What, policy.ErrFork.Error()) }
 	for _, view := range views {
 		if slices.ContainsFunc(view.State.Findings, isFork) {

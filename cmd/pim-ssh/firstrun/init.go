@@ -214,7 +214,8 @@ func (r *initRun) confirm(ctx context.Context, b *api.InvitedBroker, admin state
 		cli.Invalid("", "nothing was signed; the join code is still valid"))
 }
 
-// finish runs after the account has joined. It proves that the broker accepts the admin's key, and configures ssh.
+// finish is the last step of init, after this computer has joined the new deployment. It checks that the broker accepts
+// the admin's key, and configures ssh.
 func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 	if err := r.offered.remove(); err != nil {
 		return err

@@ -49,7 +49,8 @@ func (o offered) add(proof statement.Proof) error {
 	return atomicfile.Write(string(o), data, 0o600)
 }
 
-// find returns a deployment's first policy revision, or nil if this user did not send that revision to a broker.
+// find searches the policies that this user has sent for the one whose hash is the given deployment ID. It returns nil
+// if there is none.
 func (o offered) find(deployment statement.Hash) (*statement.Proof, error) {
 	proofs, err := o.read()
 	for _, proof := range proofs {

@@ -117,8 +117,8 @@ func (a addedJSON) print(env *cli.Env) error {
 	return nil
 }
 
-// invited returns the pim-hostd join command for a join code. It adds --enforce only if isRisky is false and the policy
-// has break-glass custodians, who could recover from a lockout.
+// invited returns the result of host add, including the `pim-hostd join` command to run on the host. Enforcing can lock
+// users out, so the command omits --enforce if isRisky is set, or if the policy has no break-glass custodians.
 func invited(c *cli.Connection, name string, line invite.Line, isRisky bool) addedJSON {
 	next := "pim-hostd join " + line.Text()
 	switch {
@@ -185,7 +185,8 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 
 	isShown := term.IsTerminal(env.Stdout) && !env.JSON()
 	result := invited(c, string(body.Name), line, risk != nil && isShown && !yes)
-	// Add sudo only for interactive use, because scripts expect the join code to be the third word.
+	// Prefix the command with sudo only for interactive use. Scripts take the join code from the third word of
+	// "pim-hostd join CODE".
 	if isShown && term.IsTerminal(os.Stdin) && !env.NoInput {
 		result.Next = "sudo " + result.Next
 	}
@@ -212,7 +213,8 @@ func (flags tokenFlags) bodyAsSSH(ctx context.Context, env *cli.Env) (statement.
 	return flags.body()
 }
 
-// checkUsable returns an error if it seems that nobody could log in to a new host.
+// checkUsable returns an error if users probably could not log in to a new host, because its address is unreachable or
+// no role applies to it.
 func checkUsable(ctx context.Context, c *cli.Connection, body statement.HostToken) error {
 	return cmp.Or(checkReachable(ctx, c.Env, body.Name, c.Policy().AddressesOf(body.Name, body.Addresses)),
 		invite.CheckRoles(c.Policy(), body.Name, c.Policy().LabelsOf(body.Name, "", body.Labels)))

@@ -50,8 +50,11 @@ func (f *poolFlags) declare(cmd *cobra.Command) {
 	set.BoolVar(&f.newKey, "new-key", false, "with --pool: add another provisioning key, to replace the current one")
 }
 
-// addPool prints a join code whose secret is a pool's provisioning key. The secret is saved before the key is proposed,
-// so repeating the command prints a join code for the same key, pinned to the newest revision.
+// addPool implements host add --pool. It proposes a policy revision with a provisioning key for the pool, and prints a
+// join code that contains the key's secret.
+//
+// The secret is saved on this computer first. Repeating the command therefore reuses the key, and prints a join code
+// that refers to the newest revision.
 func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEditor) error {
 	name, wanted, err := flags.wantedPool()
 	if err != nil {
@@ -155,8 +158,9 @@ func checkPool(doc *policy.Document, name statement.PoolName, wanted policy.Pool
 	return nil
 }
 
-// poolSecret returns a join code with the pool's saved secret, or creates and saves a new secret. A key that the
-// stewards have removed is never proposed again, because its join code may have leaked.
+// poolSecret returns a join code for a pool. It reuses the secret that is saved on this computer, or creates and saves
+// a new one. It never reuses a secret whose key the stewards have removed from the policy, because that secret may have
+// leaked.
 func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName, wantsNew bool) (invite.Line, error) {
 	saved, err := c.SavedLines(invite.Pool)
 	if err != nil {
@@ -180,8 +184,8 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 	return line, saved.Save(string(name), line)
 }
 
-// proposedPool looks up the join code's pool in a revision that is not in effect yet, so that the user can repeat the
-// command without retyping the pool's settings.
+// proposedPool returns the settings of the join code's pool from a pending policy revision, if that revision has the
+// pool. This lets the user repeat host add --pool without retyping the settings.
 func proposedPool(ctx context.Context, c *cli.Connection, line invite.Line) (policy.Pool, bool) {
 	next := new(policy.Document)
 	if announced := c.Announced(); announced != nil {

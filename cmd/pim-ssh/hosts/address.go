@@ -60,8 +60,8 @@ func addressCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 	return cmd
 }
 
-// planMove checks and returns a host's new addresses. A nil result means that the host goes back to the addresses that
-// it was enrolled with.
+// planMove parses and checks the new addresses that the user typed for a host. It returns nil if there are none, as
+// with --reset. The host then goes back to the addresses that it was enrolled with.
 func planMove(ctx context.Context, c *cli.Connection, name statement.HostName, typed []string, allowUnreachable bool) ([]string, error) {
 	enrolled, err := c.HostsNamed(ctx, name)
 	if err != nil {

@@ -10,9 +10,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// drill is a group of break-glass sessions that are reviewed together. The client cannot verify that the sessions were
-// announced as a drill; only the brokers report that. Each host signs who logged in and for how long. Once a host is
-// removed, its signatures cannot be verified, and the output says so.
+// drill holds the sessions of one test of break-glass access, which are reviewed together.
+//
+// Only the brokers say that a session belongs to a drill, and the client cannot verify that. It can verify who logged
+// in and for how long, because the host signs those facts. If the host has since been removed, they are shown as
+// unverified.
 type drill struct {
 	breakglass []BreakglassSession // in audit log order
 	others     []uint64            // audit log indexes of the unreviewed sessions outside this drill
@@ -136,7 +138,8 @@ func (e BreakglassSession) reviews() []statement.Review {
 	return all
 }
 
-// Sum returns a hash of the reports that a review would cover now. It changes when a drill gains another session.
+// Sum returns a hash of the host reports that a review of this session or drill would cover. The web UI uses it to
+// notice that a drill has gained another session since it was shown.
 func (e BreakglassSession) Sum() statement.Hash {
 	var sums []statement.Hash
 	for _, review := range e.reviews() {

@@ -89,7 +89,8 @@ func splitAtCommas(arguments []string) (patterns []string) {
 // explainUnknownLabels tells the user which of the filter's label keys no host has, and suggests a similar key.
 func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 	known := map[string]bool{}
-	// Query each label key as well as the list of all labels, which may be truncated.
+	// The empty prefix lists all labels, but that list may be truncated. So also look up each of the filter's keys on
+	// its own.
 	for _, prefix := range append(slices.Collect(maps.Keys(f.labels)), "") {
 		for _, label := range completeLabels(ctx, c, prefix) {
 			key, _, _ := strings.Cut(label, "=")

@@ -283,14 +283,17 @@ func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy
 
 	next = *doc
 	next.HostLabels = nil
-	next.Pins = nil // Do not repeat the previous revision's Pins, which stay in force anyway.
+	// Pins lists the host enrolments and removals that stay valid for a retired key. It remains in force without being
+	// repeated, so do not copy it into the new revision.
+	next.Pins = nil
 	for name, labels := range byHost {
 		next.HostLabels = append(next.HostLabels, policy.HostLabels{Hosts: []statement.HostName{name}, Labels: labels})
 	}
 	return next.Sorted(), isChanged, nil
 }
 
-// warnOfListedLabels warns if the policy will replace the labels of a new token.
+// warnOfListedLabels warns if the policy already sets different labels for this host name. The policy's labels override
+// those in the new host's token.
 func warnOfListedLabels(c *cli.Connection, token statement.HostToken) {
 	if labels, isListed := c.Policy().ListedLabels(token.Name); isListed && !maps.Equal(labels, token.Labels) {
 		c.Term.Warn("%s will have the labels that the policy gives this name (%s), not those of the token; to use the "+

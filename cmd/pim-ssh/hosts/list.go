@@ -103,8 +103,8 @@ one of the names and all of the labels and states. The states are:
 			if err := wanted.checkVisible(c); err != nil {
 				return err
 			}
-			// Reset only after Connect has succeeded, because break-glass needs the saved host keys when no broker is
-			// reachable.
+			// Delete the saved hosts only now that a broker has answered. During an outage they could not be fetched
+			// again, and break-glass access needs their host keys.
 			if reset {
 				dir, _ := env.StateDir() // cannot fail, because Connect has already used the directory
 				if err := hoststore.Reset(dir); err != nil {
@@ -147,7 +147,8 @@ func showCommand(env *cli.Env) *cobra.Command {
 
 func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	var fetched api.HostFilter
-	// In a small fleet, fetch all hosts, so that we can warn if a listed host shares an address with an unlisted one.
+	// Let the brokers apply the filter only in a large fleet. In a small one, fetch all hosts, so that we can warn if a
+	// matching host shares its address with any other host.
 	if !wanted.isEmpty() && askIfLargeFleet(ctx, c) {
 		fetched = wanted.forBrokers()
 	}

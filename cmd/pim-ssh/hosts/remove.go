@@ -174,8 +174,8 @@ func hostArguments(name statement.HostName, labels map[string]string, addresses 
 	return line
 }
 
-// warnOfLostSettings warns if a token reuses a removed host's name but omits the labels or addresses that the host had.
-// That is an easy mistake, because our hints suggest just "host add NAME", and then no role might select the machine.
+// warnOfLostSettings warns if a removed host is added again without the labels or addresses that it had. Without its
+// labels, the host might match no role. The mistake is easy to make, because our hints suggest just "host add NAME".
 func warnOfLostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) {
 	if arguments, isLost := lostSettings(env, flags, body); isLost {
 		env.Term.Warn("warning: this token lacks the labels or addresses that %s had before it was removed, so users "+
@@ -201,7 +201,8 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 		return err
 	}
 
-	if _, err := c.HostsNamed(ctx, body.Name); err != nil { // Fetching the host again removes it from this user's known hosts.
+	// Look the host up again. The client then sees the removal, and deletes the host from those saved on this computer.
+	if _, err := c.HostsNamed(ctx, body.Name); err != nil {
 		c.Term.Warn("cannot remove %s from your known hosts yet: %v", body.Name, err)
 	}
 	if c.JSON() {
@@ -229,9 +230,11 @@ func claimedIdentity(ctx context.Context, c *cli.Connection, found client.FoundH
 	return brokers.DroppedHost(ctx, name)
 }
 
-// removeUnverified removes a machine that the brokers report but this client cannot verify: it has left its pool, a
-// restore has brought it back, or its enrolment is invalid. It refuses an identity key that belongs to another enrolled
-// host, because that host would obey the removal.
+// removeUnverified removes a host whose enrolment this client cannot verify. The host may have left its pool, been
+// brought back by a restore, or have an invalid enrolment.
+//
+// The identity key to remove is only the brokers' claim. So removeUnverified refuses a key that belongs to another
+// enrolled host, because the removal would take effect on that host.
 func removeUnverified(ctx context.Context, c *cli.Connection, body statement.Removal, yes bool) error {
 	listed, err := Seen(ctx, c)
 	if err != nil {

@@ -120,9 +120,10 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 	return report, nil
 }
 
-// setFindings fills in h.Findings from the host's live state. If that list is truncated (state.More), the host's signed
-// report supplies the other findings. Any further findings in the report go to h.onlySigned: either they have been
-// fixed since, or a broker is hiding them.
+// setFindings fills in h.Findings from two sources: the host's live state, which is unsigned, and its last signed
+// report. It uses the live state's findings, and completes them from the report if that list was truncated.
+//
+// The report's remaining findings go to h.onlySigned. Either they have been fixed since, or a broker is hiding them.
 func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	h.Findings = nil
 	h.cures = nil
@@ -168,7 +169,8 @@ func (h Host) readyText() string {
 		return cli.Count(h.Count, "finding")
 	case h.Checking:
 		return "checking"
-	case h.Mode == statement.Observing && !h.live: // the agent may be too old to test whether it could enforce
+	// Do not say "ready to enforce". An agent that sends no live state may be too old to have tested that.
+	case h.Mode == statement.Observing && !h.live:
 		return "no finding"
 	case h.Mode == statement.Observing:
 		return "ready to enforce"

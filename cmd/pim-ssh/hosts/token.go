@@ -140,9 +140,11 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	return c, allowed, checkMayChangeHosts(c)
 }
 
-// checkMayChangeHosts checks that the user is an operator, and that no delayed revision is about to pin one of their
-// keys. Pinning freezes the list of enrolments and removals that a key has signed, so clients would not trust any that
-// it signs later.
+// checkMayChangeHosts returns an error unless the user may add and remove hosts. They must be an operator, and no
+// pending policy revision may pin one of their keys.
+//
+// A revision pins a key by listing the enrolments and removals that the key has signed so far. Once it takes effect,
+// clients reject all others, including any that the user would sign now.
 func checkMayChangeHosts(c *cli.Connection) error {
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err

@@ -189,8 +189,9 @@ func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.
 
 const fileHint = "copy the security key's two files into ~/.ssh from the computer that created them, or add --key FILE"
 
-// securityKeys finds the user's security keys: the one that was chosen at join, those in the ssh-agent, and those in
-// ~/.ssh. Keys that would ask for a needless PIN, or would not ask for a required one, come last.
+// securityKeys returns a signer that tries each of the user's security keys: the default key, those in the ssh-agent,
+// and those in ~/.ssh. If a PIN is required, keys without a PIN are tried last. Otherwise, keys with a PIN are tried
+// last.
 func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touch client.Touch) (ssh.Signer, error) {
 	keys := slices.DeleteFunc(slices.Clone(accepted), func(key statement.Key) bool { return !key.SecurityKey() })
 	if len(keys) == 0 {

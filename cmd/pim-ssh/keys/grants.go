@@ -324,9 +324,11 @@ func (g Grants) Remove(stem broker.Stem) error {
 	return errors.Join(g.RemoveFromAgent(stem), g.removeFiles(stem), g.LinkLogins())
 }
 
-// RemoveSignedOut removes the keys of grants that were requested with an SSO session, and returns their IDs. Call it
-// after the client has forgotten the session. It keeps the grants of the user who joined with a listed key, and those
-// of other deployments.
+// RemoveSignedOut is part of logout. It deletes the keys of grants that were requested with an SSO session, and returns
+// the grants' IDs. Call it after the client has forgotten the session.
+//
+// A user whose SSH key is in the policy is still logged in with that key, so their grants are kept. Grants of other
+// deployments are kept too.
 func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 	dir, err := g.Dir()
 	if err != nil {
@@ -343,9 +345,11 @@ func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 	return removed, err
 }
 
-// isSignedOut reports whether logout should delete a grant's key. It does not verify the grant proof, because the key
-// must be deleted even if the identity provider's keys are no longer available. A pending request has no proof yet, so
-// its key is kept only if a listed user has joined and may own it.
+// isSignedOut reports whether logout should delete a grant's key, judging by the grant proof that is saved next to it.
+// The proof is not verified, because logout must work even without the identity provider's keys.
+//
+// A pending request has no proof yet, so its owner is unknown. Its key is deleted unless a user is still logged in with
+// an SSH key that the policy lists.
 func (g Grants) isSignedOut(keyPath string) bool {
 	dossier, err := readDossier(keyPath + dossierSuffix)
 	if err != nil {

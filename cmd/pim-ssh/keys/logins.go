@@ -20,9 +20,9 @@ func LoginName(account statement.Account, host string) string {
 	return strings.ReplaceAll(string(account), `\`, "+") + "@" + host
 }
 
-// LinkLogins gives the key and certificate of each grant the names ACCOUNT@HOST and ACCOUNT@HOST-cert.pub, for programs
-// that need a path that stays the same from grant to grant. It removes the names of grants that are gone. They are hard
-// links, because Windows lets only administrators make symbolic ones.
+// LinkLogins creates links named ACCOUNT@HOST and ACCOUNT@HOST-cert.pub to each grant's key and certificate, and
+// removes the links of grants that are gone. The links give other programs a path that stays the same from one grant to
+// the next. They are hard links, because on Windows only administrators can create symbolic links.
 func (g Grants) LinkLogins() error {
 	dir, err := g.Dir()
 	if err != nil {
@@ -51,8 +51,8 @@ func (g Grants) LinkLogins() error {
 	return err
 }
 
-// isForeign reports whether a link belongs to an unexpired grant of another deployment. Two deployments share the
-// runtime directory if they are separated only by XDG_STATE_HOME.
+// isForeign reports whether an ACCOUNT@HOST link belongs to an unexpired grant of another deployment. That can happen
+// if the user switches deployments by changing XDG_STATE_HOME, because both then use the same runtime directory.
 func (g Grants) isForeign(link string) bool {
 	certificate, err := ReadCertificate(link)
 	if err != nil || len(certificate.ValidPrincipals) == 0 || certificate.ValidBefore <= uint64(g.Clock()) {
@@ -75,7 +75,8 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	now := g.Clock()
 	slices.SortFunc(saved, func(a, b client.Request) int { return Prefer(*a.Grant, *b.Grant, now) })
 	admitted := func(host statement.HostName) statement.Time {
-		// On error the admission time is zero, so the loop below keeps the grant that it chose first.
+		// Look up when the host was first enrolled. On error the result is zero, so the loop below keeps the first
+		// grant that it found.
 		known, _ := g.KnownHosts(string(host))
 		return known[host].Token.AdmittedAt()
 	}
@@ -86,8 +87,9 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 			continue
 		}
 		for name, host := range loginNames(r.Grant, g.HostsOf(*r.Grant)) {
-			// A grant that was requested before the host was admitted does not work there, so a newer grant takes over
-			// the link. admitted() verifies the host, which is slow, so it is called last.
+			// The first grant for a login normally wins. But if it was requested before the host was enrolled, it does
+			// not work there, so a newer grant replaces it. admitted is called last because it verifies the host, which
+			// is slow.
 			if other := logins[name]; other == nil ||
 				(other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < admitted(host)) {
 				logins[name] = r.Grant
@@ -138,7 +140,7 @@ func relink(target, link string) error {
 	}
 	err := os.Link(target, link)
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) {
-		return nil // another pim-ssh has made the link, or removed the grant, meanwhile
+		return nil // a concurrent pim-ssh process has just created the link or removed the grant
 	}
 	return err
 }

@@ -30,9 +30,11 @@ type Own struct {
 	Name string // a key name (see Finder) that works from any working directory
 }
 
-// keyKinds lists, for each touch requirement, the files in ~/.ssh that may hold a suitable key. The options make
-// ssh-keygen create such a key, under the first file name. If a PIN is required (client.Verified), only the file that
-// pim-ssh creates is accepted, because a public key does not show whether it needs a PIN.
+// keyKinds describes three kinds of key: plain, with touch, and with PIN. files are the names to look for in ~/.ssh,
+// and options are the ssh-keygen arguments that create such a key. A new key gets the first name in files.
+//
+// A public key does not show whether it needs a PIN, so the only file listed for that kind is the one that pim-ssh
+// creates itself.
 var keyKinds = map[client.Touch]struct{ files, options []string }{
 	client.NoTouch:  {[]string{"id_ed25519", "id_ecdsa", "id_rsa"}, []string{"-t", "ed25519"}},
 	client.Touched:  {[]string{"id_ed25519_sk", "id_ecdsa_sk", pinKeyFile}, []string{"-t", "ed25519-sk"}},

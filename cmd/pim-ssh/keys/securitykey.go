@@ -26,8 +26,9 @@ type securityKeys struct {
 	touch      client.Touch
 }
 
-// SignPayload tries each key once, and stops at a wrong PIN. If a PIN is required but no key uses one, it returns a
-// signature made without a PIN, which the caller then refuses.
+// SignPayload tries each security key in turn until one signs, and gives up if the user enters a wrong PIN. If a PIN is
+// required, it skips keys that sign without one. If all keys do so, it returns the last signature anyway, and the
+// caller rejects it.
 func (s securityKeys) SignPayload(ctx context.Context, kind statement.Kind, payload []byte) (proof statement.Proof, err error) {
 	var failed error
 	for _, key := range s.all {
@@ -56,9 +57,9 @@ func requiresPIN(file []byte, public ssh.PublicKey) bool {
 	return len(parts) == 3 && len(parts[2]) > 0 && parts[2][0]&verifyRequired != 0
 }
 
-// keygenSigner signs with a security key's file by running ssh-keygen, which prompts for the PIN and touch. An
-// ssh-agent that holds the key is tried first, but cannot prompt for a PIN without an askpass program. It implements
-// client.PayloadSigner.
+// keygenSigner is a client.PayloadSigner for a security key. It first tries the ssh-agent, if that holds the key. An
+// ssh-agent cannot ask for a PIN without an askpass program, so the fallback is to run ssh-keygen with the key's file,
+// which prompts for the PIN and touch.
 type keygenSigner struct {
 	path    string
 	content []byte // the contents of the file at path

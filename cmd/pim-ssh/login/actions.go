@@ -28,8 +28,8 @@ const (
 // actionsPauses are the delays between retries of the token service, so that a short outage does not fail the job.
 var actionsPauses = []time.Duration{100 * time.Millisecond, time.Second, 4 * time.Second}
 
-// actionsSalt returns the salt for a job's key. The runner gives all steps of a job the same secret bearer token, so a
-// later step can use the salt to tell its own job's login from another job's.
+// actionsSalt derives the salt for a CI job's login from the runner's secret bearer token. All steps of a job get the
+// same token. A later step can therefore recompute the salt, to check whether a saved login belongs to its own job.
 func actionsSalt(bearer string, key statement.Key) string {
 	mac := hmac.New(sha256.New, []byte(bearer))
 	mac.Write([]byte("pim-ssh-job-salt " + key))

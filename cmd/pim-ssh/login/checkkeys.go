@@ -41,8 +41,9 @@ func checkCA(ctx context.Context, from policy.KeySource) error {
 	return nil
 }
 
-// compareKeys compares the policy's keys with those that the provider advertises. A key that verified the token is right
-// even if it is not advertised: Entra has separate keys for some applications.
+// compareKeys compares the identity provider's signing keys in the policy with those that the provider publishes. An
+// unpublished key is not an error if it verified the token, because Microsoft Entra signs with separate keys for some
+// applications.
 func (r *report) compareKeys(ctx context.Context, p *provider, t trial) {
 	var signer idtoken.Key
 	token, err := idtoken.Parse(t.head.SignIn.Token)

@@ -38,7 +38,7 @@ type codeFlow struct {
 	browsing
 	nonce  string
 	maxAge statement.Seconds // how long ago the user may have authenticated; 0 makes the provider ask again
-	fresh  bool              // the user or a role asked for a new authentication
+	fresh  bool              // the user must authenticate again, because they asked to or a role requires it
 }
 
 // acceptToken handles the ID token from a login. The returned page or error is shown in the browser.

@@ -58,7 +58,8 @@ func (o *options) addJoinFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.setup, "setup", false, "also configure ssh to use your grants")
 }
 
-// cutAddress reads HASH@ADDRESS, which names a policy revision and a broker that has it.
+// cutAddress parses an argument of the form HASH@ADDRESS. HASH identifies a policy revision, and ADDRESS is the broker
+// to download it from.
 func cutAddress(argument string) (line invite.Line, isAddress bool) {
 	hash, address, hasAddress := strings.Cut(argument, "@")
 	pin, err := statement.ParseHash(hash)
@@ -71,7 +72,8 @@ func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
 	switch line, isAddress := cutAddress(o.file); {
 	case !isAddress:
 		return readChainFile(o.file)
-	// For a recovery, fetch all revisions: the hash identifies the first revision, whose brokers may no longer exist.
+	// With recovery keys, download all revisions, not just those up to the hash. In this case the hash is that of the
+	// first revision, and the brokers listed there may no longer exist.
 	case len(o.recoveryKeys) > 0:
 		chain, err = policycmd.FetchAll(ctx, line.Address, line.Pin)
 	default:
@@ -92,7 +94,9 @@ func joinByKey(ctx context.Context, env *cli.Env, o options, data []byte) error 
 
 	_, isAddress := cutAddress(o.file)
 	reporter := env
-	if isAddress { // The address contains the policy's hash, so the user need not be told to compare the deployment ID.
+	// Hide join's advice to compare the deployment ID. With HASH@ADDRESS, the policy has already been checked against
+	// the hash.
+	if isAddress {
 		reporter = env.OnlyWarnings()
 	}
 	person, err := join(ctx, reporter, data, typed)
@@ -167,9 +171,9 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 	return person, nil
 }
 
-// maySignIn reports whether a user without a listed key may join anyway, to log in with SSO later. It is false if the
-// user gave --user or --key, or has joined with a listed key before. Such a user should be told that their key is
-// missing.
+// maySignIn reports whether joining may continue although none of the user's keys is in the policy, so that they can
+// log in with SSO later. It is false if the user gave --user or --key, or joined with a listed key before. Such a user
+// expects their key to work, and should get an error instead.
 func maySignIn(env *cli.Env, doc *policy.Document, typed cli.Settings) bool {
 	before, _ := env.ReadSettings() // empty if the user has not joined yet
 	_, listed := doc.People[before.Person]

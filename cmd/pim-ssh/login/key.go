@@ -81,9 +81,9 @@ func fileKey(ctx context.Context, c *cli.Connection, path string) (client.SignIn
 	return client.SignIn{Key: file.Key, KeyName: file.Path}, nil
 }
 
-// listedKey finds a key of the user who joined. If nobody has joined, it looks in the ssh-agent for the key of a user
-// who has a subject at the identity provider. It prefers a plain key, because a security key needs a touch for each
-// signature.
+// listedKey finds one of the user's SSH keys that the policy lists. If this computer does not know the user yet, it
+// accepts any key in the ssh-agent whose owner has an SSO identity at the given provider. It prefers a plain key,
+// because a security key needs a touch for each signature.
 func listedKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerName) (client.SignIn, bool) {
 	if c.Settings.Key != "" {
 		chosen, err := namedKey(ctx, c, c.Settings.Key)

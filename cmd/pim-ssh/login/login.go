@@ -241,7 +241,9 @@ func login(ctx context.Context, env *cli.Env, o options, signedPolicy []byte) er
 	}
 	s, err := signIn(ctx, c, o, 0)
 	if err != nil {
-		if isRepair && ctx.Err() == nil { // repairing the ssh setup must not depend on the identity provider
+		// With --setup, configure ssh even though the SSO login failed. Users must be able to repair their ssh
+		// configuration while the identity provider is down.
+		if isRepair && ctx.Err() == nil {
 			if err := ssh.Setup(ctx, env.OnlyWarnings(), o.agent); err == nil {
 				env.Term.Info("ssh is configured, but the login failed")
 			}
@@ -278,8 +280,9 @@ func login(ctx context.Context, env *cli.Env, o options, signedPolicy []byte) er
 // blockTimeout is how long checkNotBlocked waits for the brokers.
 const blockTimeout = 3 * time.Second
 
-// checkNotBlocked returns an error if the brokers reject the new SSO session. If no broker answers, the user finds out
-// with the next command. A listed key works without the session, and the client warns when it falls back to that key.
+// checkNotBlocked returns an error if the brokers reject the new SSO session. It returns nil if no broker answers, in
+// which case the next command reveals any block. If the policy lists the user's key, the client falls back to that key
+// instead, and only warns.
 func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) error {
 	if s.Key.SecurityKey() { // Skip the check, because it would need another touch of the security key.
 		return nil
@@ -390,8 +393,8 @@ func newSalt(random io.Reader) (string, error) {
 	return hex.EncodeToString(salt[:]), err
 }
 
-// chooseIssuer returns the named identity provider. If none is named, it returns the only one that users can log in
-// with, or the only one in the policy.
+// chooseIssuer returns the named identity provider. The name may be empty if the choice is obvious: the policy has only
+// one provider, or only one that serves users rather than CI jobs.
 func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.IssuerName, error) {
 	all := slices.Sorted(maps.Keys(doc.Issuers))
 	forPeople := cli.Keep(all, func(n statement.IssuerName) bool { return doc.Issuers[n].Client != "" })

@@ -267,7 +267,9 @@ func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) 
 			found[len(found)-1].ID)
 	}
 
-	for _, a := range slices.Backward(f.Accesses) { // backwards, because a grant is listed before its extensions
+	// If the selected grant extends an earlier grant, prepend that grant, and so on. Earlier grants come first in
+	// f.Accesses, so one backward pass finds them all.
+	for _, a := range slices.Backward(f.Accesses) {
 		if q.ID != "" && found[0].Grant != nil && string(found[0].Grant.Extends) == a.ID {
 			found = slices.Insert(found, 0, a)
 		}

@@ -82,7 +82,8 @@ func write(ctx context.Context, env *cli.Env, s *reader.Selection, dir string, a
 	if err != nil {
 		return err
 	}
-	// Without --require-complete, exporting evidence of a fault is still a success.
+	// The command succeeds once the folder is written, even if the evidence shows a problem. The verdict sets the exit
+	// code only with --require-complete.
 	if err := tellWritten(env, dir, v, allReports); err != nil || !requireComplete {
 		return err
 	}

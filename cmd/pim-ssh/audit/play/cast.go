@@ -30,7 +30,7 @@ type castHeader struct {
 	Timestamp int64 `json:"timestamp,omitzero"`
 }
 
-// castView is a player whose terminal is a cast.
+// castView is a player that writes an asciicast file instead of drawing on a terminal.
 type castView struct {
 	*player
 	cast *cast

@@ -46,8 +46,8 @@ func newHeading(a *verify.Access, rec *verify.Recording) *heading {
 	return h
 }
 
-// complete fills in the heading from the first verified chunk. If the audit log has a command, it takes precedence,
-// because the recorded account cannot have forged it.
+// complete fills in the heading from the recording's first verified chunk. If the audit log also says which command
+// ran, that version is used, because the recorded user cannot have forged it.
 func (h *heading) complete(first verify.Step) {
 	h.Service = first.Header.Service
 	h.Account = first.Header.Account

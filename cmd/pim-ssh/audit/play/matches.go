@@ -18,7 +18,8 @@ const (
 	maxMatchedLines = 5   // matching lines per recording
 )
 
-// Matches is the result of a search for a web page, with the verdict on all that was searched.
+// Matches is the result of searching recordings in the web UI. Its verdict covers every recording that was searched,
+// whether or not it matched.
 type Matches struct {
 	Verdict                     Verdict
 	Recordings                  []Matched // the last maxMatched recordings that match

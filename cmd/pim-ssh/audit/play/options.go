@@ -30,7 +30,9 @@ type Options struct {
 
 	identityFiles []string
 	question      summary.Question
-	errNoKey      error // returned at the first recording, if the view requires a key and none was given
+	// errNoKey is set if a decryption key is needed but none was given. It is returned only once there is a recording
+	// to decrypt.
+	errNoKey error
 }
 
 // AddFlags adds the flags that set the options to a command.

@@ -18,8 +18,9 @@ type otherKeys struct {
 	recipients []string
 }
 
-// add reports whether r was caused by a wrong key, and counts it if so. If the user has a recipient's key and the chunk
-// still cannot be decrypted, that is a real fault: the host did not encrypt it as the policy requires.
+// add reports whether the remark r only means that the user gave the wrong decryption key, and counts it if so. It
+// returns false if the user has one of the keys that should decrypt the chunk. In that case the host did not encrypt
+// the chunk as the policy requires, which is a real fault.
 func (o *otherKeys) add(r verify.Remark, identities []age.Identity) bool {
 	isRecipient := func(identity age.Identity) bool {
 		key, is := identity.(*age.X25519Identity)

@@ -39,8 +39,8 @@ type Excerpt struct {
 	SkipLines  int
 }
 
-// Page is an excerpt of a recording for a web page, with the verdict on exactly the bytes that it was made from. Its
-// strings are untrusted, although frames and lines contain only visible runes.
+// Page is an excerpt of a recording, for the web UI. Its verdict comes from verifying the same bytes that the excerpt
+// was built from. Treat all its strings as untrusted, even though Frames and Lines contain only visible runes.
 type Page struct {
 	Verdict    Verdict
 	Recordings []Listed // at most maxRecordings entries
@@ -108,7 +108,7 @@ func Read(ctx context.Context, s *reader.Selection, e Excerpt) (*Page, error) {
 	return &v.Page, nil
 }
 
-// newPageShow returns a show that prints nothing, so it needs no terminal.
+// newPageShow returns a Show that fills in a Page instead of printing, so it needs no terminal.
 func newPageShow(e Excerpt) (*Show, *pageView) {
 	v := &pageView{want: e}
 	show := NewShow(&cli.Env{}, Options{List: true, Recording: string(e.Recording)})
@@ -218,7 +218,8 @@ func (v *pageView) addFrame(remark string) {
 	}
 }
 
-// The approximate size overhead of a span or row, and of a frame, in addition to their text.
+// These estimates are used to limit a Page's size. Besides its text, each span or row counts as spanBytes, and each
+// frame as frameBytes.
 const (
 	spanBytes  = 32
 	frameBytes = 128

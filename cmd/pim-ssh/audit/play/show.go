@@ -114,8 +114,8 @@ func NewShow(env *cli.Env, o Options) *Show {
 func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) error {
 	if !a.IsRecorded() && len(a.Recordings) == 0 {
 		s.NotRecorded++
-		// Keep the verdict's reasons even without recordings, because a missing host report could hide a recorded sudo
-		// run.
+		// There seems to be nothing to play, but still report any problems with the grant. If a host's report is
+		// missing, there could be a recorded sudo run that we do not know about.
 		s.AddReasons(a.Verdict().Reasons...)
 		return nil
 	}
@@ -124,13 +124,16 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 		s.byLabel++
 	}
 	for _, r := range a.Verdict().Reasons {
-		// Add only HostsUnknown here. Every other reason has a matching remark, and is added with it below.
+		// The other reasons also appear as remarks, and are added when those remarks are handled below. Only
+		// HostsUnknown has no remark.
 		if r.Code == hostverify.HostsUnknown {
 			s.AddReasons(r)
 		}
 	}
 
-	sessions := map[string]bool{"": true, s.options.Recording: true} // with --recording, only remarks about these sessions are noted
+	// Collect the sessions that --recording selects, so that remarks about other sessions can be skipped below. The key
+	// "" keeps remarks that name no session.
+	sessions := map[string]bool{"": true, s.options.Recording: true}
 	for _, rec := range a.Recordings {
 		if !s.options.picks(rec) {
 			continue

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// change is one change that was left behind on a host. The host reports it at the end of each grant that was open.
+// change is a change that was left behind on a host, such as a new account. If several grants were open when it was
+// made, the host reports it once for each, as that grant ends.
 type change struct {
 	At         statement.Time // when the change was first reported
 	What       string
@@ -22,10 +23,13 @@ type change struct {
 	grants map[string]bool // for each grant ID, whether the change may have been made under that grant
 }
 
-// addChanges makes one row of each change, however many grants and hosts it was reported for.
+// addChanges fills in the table of changes left behind on hosts. A change that was reported for several grants or hosts
+// gets a single row.
 func (p *page) addChanges() {
 	grants := map[string]*summary.Access{}
-	for _, row := range p.residue { // Take grants from the change reports too, because a grant may have ended just before the period.
+	// Look up each grant's user and role in the hosts' reports too. p.Accesses lacks a grant that ended just before the
+	// period, but its report may still fall within the period.
+	for _, row := range p.residue {
 		grants[row.Report().Grant] = &summary.Access{Person: row.Person, Role: row.Role}
 	}
 	for _, a := range p.Accesses {
@@ -55,8 +59,8 @@ func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change
 		}
 		for _, what := range describeChanges(found) {
 			key := [2]string{row.Actor, what}
-			// Count a new change if it is the first of its kind, or if this grant began after the previous one was
-			// reported.
+			// Overlapping grants report the same change, so merge reports with the same host and description. But if
+			// this grant began after the change was first reported, count it as a new change.
 			if c := latest[key]; c == nil || grants[report.Grant].From >= c.At {
 				latest[key] = &change{At: row.When(), What: what, Hosts: []statement.HostName{report.Host}, grants: map[string]bool{}}
 				all = append(all, latest[key])
@@ -67,8 +71,9 @@ func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change
 	return all
 }
 
-// addReport notes which grants may have made the change, according to one host report. A grant's own report is more
-// precise, so it overrides what other reports say about that grant.
+// addReport notes which grants may have made the change, using the host's report for one grant. The report says whether
+// that grant could have made it, and names other grants that were open too. Those others count as possible causes,
+// unless their own reports rule them out.
 func (c *change) addReport(grant string, found statement.Residue) {
 	c.grants[grant] = found.Cleared == ""
 	for _, other := range found.Beside {

@@ -42,8 +42,9 @@ type session struct {
 	announced    *announcement
 }
 
-// isDrill reports whether a session was announced as a drill, and both ended and had a result within alert.DrillLife.
-// Any other session is treated as real.
+// isDrill reports whether a break-glass session was only a drill. The drill must have been announced, and both the
+// session's end and the drill's result must have been logged within alert.DrillLife of the session's start. Any other
+// session is treated as real.
 func (s *session) isDrill() bool {
 	if s == nil || s.announced == nil || s.ended == 0 || s.announced.result == 0 {
 		return false

@@ -31,8 +31,8 @@ type lack struct {
 	size      statement.Seconds // total length of the gaps within the period
 	until     statement.Time    // end of the gaps counted so far, so that overlaps count only once
 	isUnknown bool              // whether a gap's start or end is unknown
-	// isFormer is set if the host left before the period. Such a host can still enrol again by itself if it is in a
-	// pool.
+	// isFormer is set if the host was no longer enrolled when the period began. Its gaps can still matter, because a
+	// pool's host can enrol again without an operator.
 	isFormer bool
 }
 

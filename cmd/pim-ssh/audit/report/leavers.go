@@ -104,8 +104,9 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	}
 }
 
-// noteRestore corrects the cut-off time of users who were removed after the backup was taken. A restore logs such
-// revisions again, but with the time of the backup's last event.
+// noteRestore corrects the time at which removed users lost access, after a restore from backup. A restore logs newer
+// policy revisions again, but backdates them to the backup's last event. That time would be too early, so the time of
+// the restore is used instead.
 func (m *months) noteRestore(gap verdict.Reason) {
 	for _, l := range m.leavers {
 		if l.isRemoved && l.CutOff == gap.From {
@@ -139,8 +140,8 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
 }
 
-// When says when the user was cut off. It adds "or earlier" if the time is that of a restore, or if the user was only
-// removed in the period and may have been blocked before it.
+// When returns the date on which the user lost all access, or "no". It adds "or earlier" in two cases: a restore has
+// lost the exact time, or the user was removed in the period but may already have been blocked before it.
 func (l *leaver) When() string {
 	switch {
 	case l.CutOff == 0:

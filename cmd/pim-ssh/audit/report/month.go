@@ -103,7 +103,7 @@ func (m *months) policy() *policy.Document {
 
 func (m *months) includes(at statement.Time) bool { return at >= m.since && at < m.until }
 
-// end returns the last second of the period so far.
+// end returns the last second of the period, or the current time if the period is not over yet.
 func (m *months) end() statement.Time { return min(m.until-1, max(m.Now, m.Last)) }
 
 func (m *months) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
@@ -119,8 +119,8 @@ func (m *months) closeDays(day int) {
 	}
 }
 
-// add processes the next row of the audit log. Rows may come from after the period, because a host's report can be
-// logged days after what it describes.
+// add adds the next row of the audit log to the report. It also receives rows that were logged after the period,
+// because a host may report activity from the period days later.
 func (m *months) add(ev event.Event, row summary.Event) {
 	if row.At < m.until {
 		m.closeDays(m.dayOf(row.At))

@@ -72,8 +72,8 @@ func appendNew[T comparable](list []T, values ...T) []T {
 	return list
 }
 
-// noteEligible notes who was eligible for each role while a revision was in force. That time begins with the revision's
-// adoption or the start of the period, and ends at the given time.
+// noteEligible notes who was eligible for each role under the policy revision doc. It covers the time from the
+// revision's adoption, or from the start of the period if that is later, up to until.
 func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 	for name, role := range doc.Roles {
 		r := m.role(name)
@@ -135,7 +135,9 @@ func (m *months) followRequests(ev event.Event, row summary.Event) {
 	case *event.RequestFiled:
 		m.requests[e.Request] = &request{at: row.At, why: row.Why}
 		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
-	case *event.DecisionFiled: // denials need no filtering, since a denied request never becomes a grant
+	// Count everyone who decided as an approver. A denial does no harm here, because the list is used only if the
+	// request becomes a grant.
+	case *event.DecisionFiled:
 		filed := getOrAdd(m.requests, e.Request)
 		filed.approvers = append(filed.approvers, e.Person)
 	}
@@ -208,7 +210,8 @@ func (m *months) countUse(row summary.Event) {
 		return
 	}
 	m.useOf(row.Person, row.Role).Ran += runs
-	// Summed reports do not count as the last use, because they are dated later than the sudo runs that they count.
+	// Update the time of the user's last activity, unless this report only gives totals. Such a report is dated later
+	// than the sudo runs that it counts.
 	if row.Report().What != statement.ReportsSummed {
 		m.lastUsed[row.Person] = max(m.lastUsed[row.Person], row.When())
 	}

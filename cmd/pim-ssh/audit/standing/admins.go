@@ -11,8 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Admins are the users who hold one kind of right over pim-ssh itself, without requesting it. `standing --json` prints
-// one line for each kind.
+// Admins lists the permanent admins of one kind, such as the stewards. Permanent means that they do not have to request
+// the right. `standing --json` prints one line for each kind.
 type Admins struct {
 	Kind   string   `json:"admin"`  // steward, operator, auditor, blocker or custodian
 	Who    []string `json:"who"`    // users, directory groups or custodians

@@ -38,16 +38,16 @@ type privilege struct {
 	read hostprivileges.Privilege
 }
 
-// maxReportAge returns the age at which a host's report becomes stale. It is the threshold of the host_silent alert,
-// clamped to between 25 and 48 hours because hosts send one report a day.
+// maxReportAge returns the age at which a host's report of its privileges becomes stale. It uses the host_silent
+// alert's threshold, but at least 25 and at most 48 hours, because hosts send this report once a day.
 func maxReportAge(doc *policy.Document) statement.Seconds {
 	silence := statement.Seconds(alert.Setting(doc, policy.HostSilent).Threshold)
 	return min(max(silence, statement.Day+3600), 2*statement.Day)
 }
 
-// parsePrivilege parses an item of a host's report. The host may mark a privilege as void, meaning disabled by pim-ssh.
-// That mark is ignored if the host is not enforcing, or if the privilege is a sudo rule in /run/pim-ssh, where the
-// rules of grants are kept.
+// parsePrivilege parses one privilege from a host's report. The host marks a privilege as void if enforcing disables
+// it, so the mark counts only while the host is enforcing. It never counts for a sudo rule in /run/pim-ssh, because
+// pim-ssh keeps the active rules of grants there.
 func parsePrivilege(item string, mode statement.Mode) privilege {
 	read := hostprivileges.ParseItem(item)
 	return privilege{Kind: read.Kind, Subject: read.Subject, Detail: read.MarkedDetail(), Since: dayOf(read.Since),
@@ -186,8 +186,8 @@ func (s reported) printGaps(c *cli.Connection) {
 func (s reported) check() error {
 	n := 0
 	for _, p := range s.privileges {
-		// Do not count a cloud provider's agent that host.yaml accepts, because its permissions are managed in the
-		// cloud.
+		// A cloud provider's agent can run commands as root, but the cloud's permissions control who may use it. Do not
+		// count it if the admin has accepted it in host.yaml.
 		if p.counts() && p.Kind != hostprivileges.KindAcceptedAgent {
 			n++
 		}
@@ -238,7 +238,8 @@ func holders(doc *policy.Document, p privilege) []statement.Person {
 	return people
 }
 
-// replaces reports whether a role gives what the privilege gives.
+// replaces reports whether a role gives the same access as the standing privilege p, so that users could request the
+// role instead.
 func replaces(role policy.Role, p privilege) bool {
 	all := slices.ContainsFunc(role.Sudo, policy.IsFullRoot)
 	switch p.Kind {

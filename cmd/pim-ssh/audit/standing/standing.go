@@ -23,7 +23,7 @@ import (
 // exception is a way in which a role can be granted without approval.
 type exception string
 
-// The closed set of exceptions.
+// All the ways in which a role can be granted without approval.
 const (
 	exceptionActive     exception = "active"     // the stewards approved the role in advance for some users
 	exceptionUnapproved exception = "unapproved" // every eligible user gets the role without approval

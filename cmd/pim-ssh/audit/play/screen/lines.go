@@ -9,13 +9,13 @@ import (
 type Line struct {
 	Text   string
 	Gone   bool // the text was overwritten or erased, or was inside an invisible escape sequence
-	Broken bool // the line was split for length; the next Line without Gone set continues it
+	Broken bool // the line was too long, and continues in the next Line that is not marked Gone
 }
 
 // Limits in runes.
 const (
 	maxLine = 16 << 10
-	context = 256 // kept on each side of the overwritten part of a long line
+	context = 256 // how much surrounding text is emitted on each side of overwritten text
 )
 
 // Lines converts a program's terminal output into the text that a user would have seen. Before text is overwritten or

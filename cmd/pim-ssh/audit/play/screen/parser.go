@@ -16,7 +16,9 @@ type handler interface {
 
 // control is a control character or an escape sequence.
 type control struct {
-	name   string // "\r"; "7" for ESC 7; "[K" or "[?h" for ESC [ with parameters
+	// Name is the control character itself, such as "\r", or the sequence without its ESC and parameters. For example,
+	// ESC [ 2 K has the name "[K".
+	name   string
 	params string
 }
 

@@ -65,8 +65,8 @@ func (s *Screen) Draw() error {
 	return s.err
 }
 
-// Flush draws the whole screen for the last time. Playback then continues on an empty screen, below whatever the caller
-// writes next.
+// Flush draws the screen's final contents and leaves them on the real terminal, so that the caller can print below
+// them. Any further playback starts on a new, empty screen.
 func (s *Screen) Flush() error {
 	s.grid.parser.end(&s.grid)
 	s.grid.reset(s.grid.columns, len(s.grid.rows))
