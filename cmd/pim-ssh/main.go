@@ -11,8 +11,9 @@ import (
 const heapFloor = 8 << 20
 
 func main() {
-	// Allocating the ballast would itself trigger a collection. Delay the first collection until the heap reaches 16
-	// MiB, so that a short command never collects, and restore the usual setting after it.
+	// Raise the GC percentage so that the first garbage collection waits until the heap reaches 16 MiB, which a short
+	// command never does. Otherwise allocating heapFloor bytes below would trigger a collection. The cleanup function
+	// restores the usual percentage after the first collection.
 	usual := debug.SetGCPercent(400)
 	runtime.AddCleanup(new(*int), func(percent int) { debug.SetGCPercent(percent) }, usual)
 	floor := make([]byte, heapFloor)

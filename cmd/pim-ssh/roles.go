@@ -132,10 +132,12 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	return nil
 }
 
-// hostsOfRoles returns the hosts that the listed roles cover. In a large fleet, only JSON lists them; the table shows each
-// role's selector instead, and the result is nil.
+// hostsOfRoles returns the hosts that the listed roles cover. In a large fleet it returns nil, unless the output is
+// JSON. The table then shows each role's "hosts" setting instead of host names.
 func hostsOfRoles(ctx context.Context, c *cli.Connection, all bool) (map[statement.HostName]client.Host, error) {
-	found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1}) // a small fleet is returned in full despite the limit
+	// Find out cheaply whether the fleet is large. For a small fleet, FindHosts ignores the limit and returns all
+	// hosts.
+	found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1})
 	switch {
 	case err != nil, found.Omitted == 0:
 		return found.Hosts, err

@@ -61,7 +61,8 @@ func run(env *cli.Env, args []string) int {
 	return cli.ExitCode(err)
 }
 
-// hostFirst is ssh.HostFirst for both spellings, "ssh" and "access ssh".
+// hostFirst moves the host in front of ssh's options in "pim-ssh ssh" and "pim-ssh access ssh" command lines. It skips
+// the word "access" and any --profile flag, and passes the rest to ssh.HostFirst.
 func hostFirst(args []string) []string {
 	command := slices.IndexFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") })
 	isProfile := command > 0 && args[command-1] == "--profile"

@@ -69,7 +69,7 @@ func (s samples) figureOf(r row) figure {
 // compared returns the value by which runs are compared: the ratio to the baseline if there is one, or else the median.
 func (f figure) compared() float64 { return cmp.Or(f.Ratio, f.Median) }
 
-// farFromGoal is the factor by which a row without a tolerance may miss its goal.
+// A benchmark that has no tolerance in rows.txt fails if its result is more than farFromGoal times worse than its goal.
 const farFromGoal = 5
 
 // compare returns an error if a figure is missing or has become worse.

@@ -37,7 +37,9 @@ func manualTable(rows []row, kept results) string {
 		}
 		f := kept.Figures[r.name]
 		baseline := ""
-		if strings.Contains(r.floor, "floor") { // other baselines only measure the machine's speed
+		// Show the baseline only if its metric has "floor" in its name. The other baselines just correct for the speed
+		// of the machine.
+		if strings.Contains(r.floor, "floor") {
 			baseline = withUnit(f.Floor, r.floor)
 		}
 		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", r.name, withUnit(f.Median, r.metric), baseline, r.function())

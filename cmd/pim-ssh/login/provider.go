@@ -51,9 +51,9 @@ func newProvider(name statement.IssuerName, entry policy.Issuer) (*provider, err
 	return &provider{name: name, Issuer: entry, client: client}, nil
 }
 
-// discoveryLimit is the hint for a deliberate restriction: the discovery document must be under the issuer's URL. By
-// default, all user flows of an Azure AD B2C tenant share one issuer, so a token from the public sign-up flow would
-// otherwise be accepted too.
+// discoveryLimit is the hint for an identity provider whose discovery document is not under its issuer URL. We refuse
+// such providers on purpose. In Azure AD B2C's default setup, for example, all login flows share one issuer, so
+// trusting that issuer would also accept tokens from the public sign-up flow.
 const discoveryLimit = "a discovery document that is not below the issuer is not supported; in Azure AD B2C, set the " +
 	"Issuer (iss) claim to the form with /tfp/"
 

@@ -28,14 +28,14 @@ func (f codeFlow) parameters() []oauth2.AuthCodeOption {
 	return all
 }
 
-// mfaParameters returns the OIDC parameters that request the MFA that the policy requires. OIDC has no way to request a
-// value of the amr claim.
+// mfaParameters returns the OIDC parameters that ask the identity provider for the MFA that the policy requires. It
+// covers the acr and acrs claims. The policy can also require an amr claim, but OIDC has no parameter to ask for that.
 func (f codeFlow) mfaParameters() (all []oauth2.AuthCodeOption) {
 	if classes := f.SecondFactor["acr"]; len(classes) > 0 {
 		all = append(all, oauth2.SetAuthURLParam("acr_values", strings.Join(classes, " ")))
 	}
-	// Entra ID shows its own error page to a user who cannot satisfy an authentication context, so only a fresh login
-	// requests one.
+	// The acrs claim names an Entra ID "authentication context", such as a kind of MFA. Ask for it only if the user or
+	// a role asked to authenticate again. A user who cannot meet the requirement gets stuck on Entra ID's error page.
 	if contexts := f.SecondFactor["acrs"]; len(contexts) > 0 && f.fresh {
 		value, _ := jsontext.AppendQuote(nil, contexts[0]) // cannot fail: all text in a policy is valid UTF-8
 		all = append(all, oauth2.SetAuthURLParam("claims", fmt.Sprintf(`{"id_token":{"acrs":{"essential":true,"value":%s}}}`, value)))

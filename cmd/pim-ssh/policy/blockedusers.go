@@ -14,9 +14,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// warnOfUnblocking warns if a revision gives a working key to a user whose keys are all blocked. That is intended after
-// a lost laptop, but a mistake for someone who has left. It returns each such user's newest block. c is nil if no
-// broker can be contacted.
+// warnOfUnblocking warns if a revision lets a blocked user back in by giving them a new key. That is intended after a
+// lost laptop, but a mistake if the user has left the company. For each such user, it returns the key that was blocked
+// last. It does nothing if c is nil, which means that no broker can be contacted.
 func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *policy.Document) (undone []broker.BlockedKey) {
 	if c == nil {
 		return nil
@@ -43,9 +43,11 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	return undone
 }
 
-// checkSignedAfterBlocks refuses a signed policy file that would undo a block made after the file was signed.
-// Signatures have no timestamp, so it uses the file's modification time. Copying the file resets that time, so a copy
-// made after the block causes only a warning.
+// checkSignedAfterBlocks refuses a signed policy file that gives a blocked user a new key, if the file was signed
+// before the user was blocked.
+//
+// Signatures have no timestamp, so the file's modification time serves as the signing time. A file that was copied
+// after the block therefore passes, with only a warning.
 func checkSignedAfterBlocks(ctx context.Context, c *cli.Connection, path string, newest statement.Proof) error {
 	info, statErr := os.Stat(path)
 	next, parseErr := policy.Parse(newest.Payload)

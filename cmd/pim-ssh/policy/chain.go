@@ -97,7 +97,8 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole 
 	return nil
 }
 
-// nextToSign returns the revision that waits for signatures, or else the one that waits for stewards.delay.
+// nextToSign returns the proposed revision that still needs signatures. If there is none, it returns the signed
+// revision that is waiting for the policy's delay (stewards.delay) to pass.
 func nextToSign(ctx context.Context, c *cli.Connection) (statement.Proof, error) {
 	p, err := findProposal(ctx, c, "")
 	switch waiting := c.WaitingRevision(); {

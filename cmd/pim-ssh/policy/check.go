@@ -120,8 +120,8 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 			env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 		}
 	}
-	// --strict ignores warnings about YAML values that span several lines. A tool that wraps long lines causes those
-	// warnings even when the values are correct, and the author cannot avoid that.
+	// Under --strict, fail on any warning except those in file.Joined, which are about YAML values that span several
+	// lines. Authors cannot avoid those warnings if their tools wrap long lines.
 	if strict && len(warnings) > len(file.Joined) {
 		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}
@@ -135,8 +135,8 @@ func printBlockers(env *cli.Env, doc *policy.Document) {
 	}
 }
 
-// checkNewlyGrantOnly prints which accounts doc makes grant-only, compared with the newest known revision. If this
-// computer knows no revision, it says so.
+// checkNewlyGrantOnly prints the Unix accounts that need no grant under the current policy, but will need one under
+// doc. If this computer has no current policy to compare with, it says so.
 func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document) {
 	c, err := env.Offline()
 	if err != nil {

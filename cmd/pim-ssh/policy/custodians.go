@@ -81,9 +81,11 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodia
 	return nil
 }
 
-// EditAsCustodians publishes a change that custodians sign instead of the stewards. It takes effect after
-// breakglass.delay. The user may have no listed key, so this function cannot read anything but the policy from the
-// brokers.
+// EditAsCustodians publishes a policy change that is signed with the custodians' offline break-glass keys instead of
+// the stewards' keys. The change takes effect after the policy's breakglass.delay.
+//
+// The user may have no key that the brokers accept, so this function reads only the policy, which needs no
+// authentication.
 func EditAsCustodians(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
 	if a := c.Announced(); a != nil { // Do not replace a delayed revision, because hosts are already counting down its delay.
 		return broker.Refusef(broker.Conflict, "run this command again after that", "another revision %d takes effect at %s",

@@ -63,8 +63,8 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	if err != nil {
 		return Outcome{}, err
 	}
-	// The edit also adds published changes that the file lacks. Warn before signing, because the user may have reverted
-	// them on purpose.
+	// The file matches an older revision, so the edit also brings it up to date. Say so before signing, because the
+	// user may have gone back to the older content on purpose.
 	if p.wasOutdated {
 		current := p.chain.Current()
 		says := p.before.Next(p.chain, current.Expires)

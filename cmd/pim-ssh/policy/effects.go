@@ -78,7 +78,7 @@ func effectOnGrant(c *cli.Connection, before, after policy.Chain, d broker.Dossi
 	return ""
 }
 
-// accessOf returns the parts of a grant that say what its holder can do, and where.
+// accessOf returns the fields that determine a grant's hosts and privileges, for comparing two versions of a grant.
 func accessOf(g broker.Grant) []any {
 	return []any{g.Reach, g.Eligible, g.Logins(), g.Sudo, g.Groups}
 }

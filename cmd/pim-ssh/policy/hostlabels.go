@@ -24,7 +24,8 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, flags EditFlags, rela
 	}
 
 	file := policyfile.File{Document: *next, HasHostLabels: true}
-	// If the same change is already waiting, the user is repeating the command.
+	// If a signed revision with this change is already waiting for its delay, the user has run this command before.
+	// Print that revision instead of proposing another.
 	if a := c.WaitingRevision(); a != nil && len(source{File: file}.changesTo(c.Chain(), *a.Next)) == 0 {
 		return printProposed(c, revision{before: c.Chain(), doc: a.Next, proof: a.Proof})
 	}

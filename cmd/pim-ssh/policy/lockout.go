@@ -57,8 +57,8 @@ func (r revision) movedBrokers() (names []statement.BrokerName) {
 	return names
 }
 
-// warnOfWrongAddresses warns if a broker does not answer at its new address. It also warns about a local address, which
-// would pass that test on the broker's own machine.
+// warnOfWrongAddresses warns if a broker does not answer at its new address. It also warns about addresses such as
+// localhost, which answer if this command runs on the broker's machine, but which no other machine can use.
 func (r revision) warnOfWrongAddresses(ctx context.Context, env *cli.Env) {
 	for _, name := range r.movedBrokers() {
 		next := r.doc.Brokers[name]

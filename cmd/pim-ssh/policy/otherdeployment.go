@@ -23,9 +23,11 @@ func sharesBroker(a, b *policy.Document) bool {
 	return false
 }
 
-// checkNotOfOtherProfile refuses a revision that replaces all brokers with those of another deployment that this
-// computer has joined. Hosts and users would lose contact with their own brokers. Unknown brokers are allowed, because
-// a restore onto new machines needs them.
+// checkNotOfOtherProfile catches a steward of several deployments who uses the wrong deployment's policy.yaml.
+// Publishing that file would cut hosts and users off from their brokers.
+//
+// It refuses a revision that keeps none of the current brokers, and lists a broker from another profile on this
+// computer. Replacing all brokers with unknown ones is allowed, because a restore onto new machines does that.
 func checkNotOfOtherProfile(env *cli.Env, chain policy.Chain, next *policy.Document) error {
 	if chain.Ref().Revision == 0 || sharesBroker(chain.Current(), next) {
 		return nil

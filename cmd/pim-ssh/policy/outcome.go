@@ -17,7 +17,7 @@ type Outcome struct {
 	Custodians       int `json:"custodians,omitzero"`
 	CustodiansNeeded int `json:"custodians_needed,omitzero"`
 
-	From statement.Time `json:"from,omitzero"` // when an announced revision takes effect
+	From statement.Time `json:"from,omitzero"` // when the revision takes effect, if it is fully signed but has to wait for a delay
 
 	File string `json:"file,omitzero"` // the policy.yaml that Edit keeps up to date
 }
@@ -72,7 +72,9 @@ func explainState(c *cli.Connection, r revision, state string) error {
 
 	switch state {
 	case "in-force":
-		if c.Term.Columns() == 0 { // On a terminal this would repeat the client's own message, but scripts may look for this line.
+		// Print this line only for scripts, which may look for it. On a terminal it would be a duplicate, because
+		// package client also reports each new revision.
+		if c.Term.Columns() == 0 {
 			c.Term.Info("revision %d is now in effect", r.doc.Revision)
 		}
 	case "announced":

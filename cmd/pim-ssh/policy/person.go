@@ -139,8 +139,9 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	return nil
 }
 
-// proposeChange publishes the change. Unless --policy names a file, it works even if policy.yaml is missing or
-// outdated, because removing a user or a key is urgent.
+// proposeChange signs the change and sends it to the brokers. Removing a user or a key is urgent, so a missing or
+// unusable policy.yaml does not stop it: it edits the published policy instead. That fallback is off if --policy names
+// a file.
 func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit func() error) error {
 	to, err := env.Connect(ctx)
 	if err != nil {
@@ -198,8 +199,9 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 	return nil
 }
 
-// warnOfKeyFlag warns if --key names a key of the user who is removed, because --keys was probably meant. It cannot
-// refuse: stewards may sign their own removal.
+// warnOfKeyFlag catches a mix-up of --key (the key to sign with) and --keys (the keys to remove). It warns if a user is
+// being removed entirely and --key names one of that user's keys. This is not an error, because stewards may sign their
+// own removal.
 func (c *personChange) warnOfKeyFlag(env *cli.Env) {
 	if _, stays := c.after.People[c.person]; stays || env.SigningKey == "" {
 		return

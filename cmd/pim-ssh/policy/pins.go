@@ -13,15 +13,18 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// pinHosts adds pins to the next revision for keys that no longer belong to an operator, or that need stronger MFA from
-// now on. A pin lists what the key has signed so far, so that it cannot enrol more hosts.
+// pinHosts stops a former operator's key from enrolling more hosts. It adds "pins" to the next revision: a list of what
+// the key has signed so far, which is all that stays valid. It does the same for a key that needs stronger MFA from now
+// on.
 //
-// Without the --pin-hosts flag, pins are added only if the policy already has version 5 or later, because older
-// programs cannot read that version. A failure is then only a warning, because nothing must prevent stewards from
-// removing an operator.
+// The asked argument is the --pin-hosts flag. Without it, pins are added only if the policy already has version 5 or
+// later, because pins need that version and older programs cannot read it. Also without the flag, a failure is only a
+// warning, because nothing must prevent stewards from removing an operator.
 func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.Document, asked bool) (warning string, _ error) {
 	keys := lint.UnpinnedKeys(chain, next)
-	if !asked { // A key that was removed earlier may have been misused since, so it is pinned only at a steward's request.
+	// Without --pin-hosts, skip keys that an earlier revision removed. Someone may have enrolled a fake host with such
+	// a key since, and pinning would make that host valid.
+	if !asked {
 		keys = slices.DeleteFunc(keys, func(key statement.Key) bool {
 			return !chain.Current().AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true})
 		})
@@ -62,8 +65,9 @@ func (j joined) addPins(ctx context.Context, next *policy.Document, keys []state
 	return nil
 }
 
-// checkPinsAreComplete refuses a new revision if a key that it pins has enrolled another host since the revision was
-// signed. The pin does not list that host, so publishing would make the host unusable.
+// checkPinsAreComplete refuses a new revision whose pins are out of date. Pins list the hosts that stay valid after
+// their operator's key is removed. If the key enrolled another host after the revision was signed, publishing the
+// revision would make that host unusable.
 func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
 	chain := c.Chain()
 	for _, proof := range proofs[min(uint64(len(proofs)), chain.Ref().Revision):] {

@@ -6,7 +6,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// EditPools is Edit for pim-ssh host add --pool, whose package cannot import this one.
+// EditPools calls Edit and returns only the error. It is passed as a callback to pim-ssh host add --pool, because
+// package hosts cannot import this package.
 func EditPools(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
 	_, err := Edit(ctx, c, flags, change)
 	return err

@@ -25,7 +25,7 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 	}
 	for name, host := range hosts {
 		if host.Token.Pool != "" || poolenrol.CheckOutside(c.Policy(), host.Token) != nil {
-			continue // skip pool hosts, and name conflicts that existed before this revision
+			continue // skip a host that belongs to a pool, or whose name already clashes with a pool in the current policy
 		}
 		if err := poolenrol.CheckOutside(next, host.Token); err != nil {
 			return cli.Denied("choose another pattern; or, if that machine no longer exists: pim-ssh host remove "+string(name),
@@ -35,8 +35,9 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 	return nil
 }
 
-// tellOfPoolImages tells the steward when the pools' machine images must be rebuilt with the new revision. A new
-// machine trusts the stewards in its image until that image's revision expires, and cannot enrol afterwards.
+// tellOfPoolImages tells the steward if the machine images for host pools need rebuilding. Each image contains a copy
+// of the policy. A machine that boots from the image trusts the stewards in that copy, and cannot enrol once the copy
+// has expired.
 func tellOfPoolImages(env *cli.Env, before, after *policy.Document) {
 	if len(before.Pools) == 0 || len(after.Pools) == 0 {
 		return

@@ -98,7 +98,9 @@ func renewCommand(env *cli.Env) *cobra.Command {
 				lifetime = keptTerm(cmd.Context(), c)
 			}
 			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
-			file.Document.Pins = nil // Do not repeat the previous revision's Pins, which stay in force anyway.
+			// Pins (the hosts that former operators enrolled) stay in force once published, so the new revision need
+			// not repeat them.
+			file.Document.Pins = nil
 			flags.isEdit = true
 			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},

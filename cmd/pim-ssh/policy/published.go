@@ -31,7 +31,8 @@ func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (publi
 	defer brokers.Close()
 
 	var last api.Policies
-	// Fetch the newest known revision again, because it may have been signed but never published.
+	// Start one revision back, to check that the brokers also have our newest revision. It may have been signed but
+	// never published.
 	chain, err := extend(known.Until(known.Ref().Revision-1), known.Deployment(), func(after uint64) ([]statement.Proof, error) {
 		var err error
 		last, err = brokers.PackedPolicies(ctx, after)

@@ -20,7 +20,9 @@ func isOvertaken(ctx context.Context, c *cli.Connection, r revision) bool {
 // must already have fetched that revision.
 func lostRace(c *cli.Connection, base policy.Chain, isEdit bool) error {
 	hint := "run this command again"
-	if !isEdit { // Proposing the same file again would undo the other revision's changes.
+	// The user proposed a whole policy.yaml, which lacks the other revision's changes. Simply retrying would undo those
+	// changes.
+	if !isEdit {
 		hint = "add the changes that pim-ssh policy log shows to policy.yaml, then run: pim-ssh policy propose"
 	}
 	doc, _ := c.Chain().At(base.Ref().Revision + 1)

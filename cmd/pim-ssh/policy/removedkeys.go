@@ -28,7 +28,7 @@ func removedKeys(before, after *policy.Document) (removed []removedKey) {
 
 	for _, person := range slices.Sorted(maps.Keys(before.People)) {
 		if before.Blocker(person) {
-			continue // a blocker has no account on hosts
+			continue // skip blockers (systems that can only block users), because they have no account on any host
 		}
 		for _, key := range before.People[person].Keys {
 			if !stays[key] {
@@ -94,6 +94,7 @@ func readKeyUses(ctx context.Context, c *cli.Connection) (standing.KeyUses, []br
 	if err != nil {
 		return standing.KeyUses{}, nil, err.Error()
 	}
-	blocked, _ := brokers.BlockedKeys(ctx) // Ignore the error: brokers of version 0.1.0 lack this endpoint.
+	// On error, assume that no key is blocked. Brokers of version 0.1.0 cannot list blocked keys.
+	blocked, _ := brokers.BlockedKeys(ctx)
 	return uses, blocked, ""
 }

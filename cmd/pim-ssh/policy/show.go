@@ -133,7 +133,7 @@ type revisionJSON struct {
 	Changes  []string           `json:"changes"`
 
 	Custodians []policy.CustodianName `json:"custodians,omitempty"` // custodians who signed with or instead of stewards
-	From       statement.Time         `json:"from,omitzero"`        // when an announced revision takes effect for this client
+	From       statement.Time         `json:"from,omitzero"`        // when a delayed revision takes effect on this computer
 }
 
 func logCommand(env *cli.Env) *cobra.Command {

@@ -56,7 +56,8 @@ type signedJSON struct {
 	Needed     int            `json:"needed"`
 	Complete   bool           `json:"complete"`
 
-	// The custodian counts are set only if custodians have signed or must sign.
+	// How many custodians (holders of break-glass keys) have signed, and how many must. Both are omitted for a revision
+	// that involves only stewards.
 	Custodians       int `json:"custodians,omitzero"`
 	CustodiansNeeded int `json:"custodians_needed,omitzero"`
 }
@@ -122,7 +123,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 		return err
 	}
 
-	// Ask for confirmation only on a terminal, because existing scripts sign their own files without --yes.
+	// Skip the confirmation if stdin is not a terminal, so that existing scripts that do not pass --yes keep working.
 	if !flags.Yes && term.IsTerminal(os.Stdin) {
 		if err := r.confirm(ctx, env, flags.custodian != "", flags.Yes, "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
 			return err
@@ -166,8 +167,8 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	return r, nil
 }
 
-// inspect runs the checks and prints the warnings that come before every signature. On a terminal it prints the changes
-// first, so that they do not push the warnings off the screen.
+// inspect checks a revision before anyone signs it, and prints warnings about it. On a terminal, it prints the list of
+// changes before the warnings, so that a long list does not scroll the warnings off the screen.
 func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags signFlags) (signedAnother bool, _ error) {
 	j.readEffects(ctx, r)
 	if env.Term.Short() {
@@ -177,7 +178,9 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 	}
 
 	if err := j.checkNumberIsFree(ctx, *r); err != nil {
-		signsToFile := flags.file != "" // With policy sign, the conflict may come from an old --chain file rather than from a race.
+		// If the revision number is taken, report that someone else published first. Do not claim that for "policy sign
+		// FILE", where the cause may be an outdated --chain file.
+		signsToFile := flags.file != ""
 		if !signsToFile && isOvertaken(ctx, j.c, *r) {
 			return false, lostRace(j.c, r.before, r.isEdit)
 		}
@@ -333,7 +336,9 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 		return cli.Denied("do not sign; show the file to the other stewards", "%s: %v", flags.file, err)
 	}
 
-	var j joined // custodians and the first stewards may not have joined
+	// J stays empty if this computer has not joined the deployment. That is normal for custodians, and for the stewards
+	// of the first revision.
+	var j joined
 	if c, err := env.Offline(); err == nil {
 		j = update(ctx, c)
 	}
@@ -371,8 +376,9 @@ func (r *revision) confirm(ctx context.Context, env *cli.Env, asCustodian, yes b
 	return err
 }
 
-// checkBrokers refuses a revision that keeps none of the brokers' names. No broker would then have a vote, so brokers
-// refuse it too. A later revision could not repair it, because a restore replays every revision.
+// checkBrokers refuses a revision that removes or renames every broker, because the Raft cluster would have no voting
+// member left. Brokers refuse such a revision too. Signing a corrected revision on top would not help, because a
+// restore replays every revision, including the bad one.
 func (r revision) checkBrokers() error {
 	before := slices.Sorted(maps.Keys(r.before.Current().Brokers))
 	if len(before) == 0 || slices.ContainsFunc(before, func(name statement.BrokerName) bool {

@@ -111,7 +111,7 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 			return nil, err
 		}
 	}
-	// addSignature later checks that a required PIN was entered.
+	// Only a signature shows whether a security key asked for its PIN, so addSignature checks that later.
 	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, touch)
 }
 

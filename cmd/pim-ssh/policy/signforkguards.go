@@ -49,9 +49,10 @@ func (j joined) checkFollows(r revision, file string) error {
 	return nil
 }
 
-// checkNumberIsFree refuses a revision if the brokers already have a different one with the same number, because a host
-// that sees both stops granting access. It only warns if the other revision was never published, or is not in effect
-// yet.
+// checkNumberIsFree refuses a revision if the brokers already have a different one with the same number. Two such
+// revisions would fork the policy, and a host that sees a fork stops granting access.
+//
+// If the competing revision was never published, or is not in effect yet, the result is only a warning.
 func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 	if j.c == nil {
 		return nil
@@ -93,8 +94,9 @@ func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 	}
 }
 
-// warnOfSecondSignature warns and returns true if this account has already signed a different revision with the same
-// number. Revisions that wait for stewards.delay are ignored, because they cannot fork the policy.
+// warnOfSecondSignature warns and returns true if the user has already signed a different revision with the same number
+// on this computer. If both revisions got enough signatures, the policy history could fork. Delayed revisions
+// (stewards.delay) cannot cause a fork, so they are ignored.
 func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
 	if j.c == nil || r.waits() {
 		return false, nil

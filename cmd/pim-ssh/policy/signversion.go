@@ -15,8 +15,8 @@ import (
 // firstCheckedVersion is the oldest policy version for which policy sign checks that hosts and brokers support it.
 const firstCheckedVersion = 5
 
-// firstRelease names the first release that reads each checked version. Messages name the release, because users know
-// only one policy version: the "version: 1" in policy.yaml.
+// firstRelease maps each version of the signed policy format to the first pim-ssh release that can read it. Messages
+// name the release, because users would confuse the format version with the "version: 1" in policy.yaml.
 var firstRelease = map[int]string{5: "0.3.0", 6: "0.4.0", 7: "0.5.0"}
 
 // maxNamed is the maximum number of names to print on one line.
@@ -41,7 +41,9 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	if err != nil && raises {
 		obstacles = []obstacle{{"cannot check which hosts and brokers can read it: " + err.Error(),
 			"sign as a steward who has joined the deployment, while the brokers are reachable"}}
-		allowed = allowed || len(r.proof.Signatures) > 0 // the first signer has already passed or overridden this check
+		// Let a co-signer continue although the check could not run. The first signer has already passed or overridden
+		// it.
+		allowed = allowed || len(r.proof.Signatures) > 0
 	}
 
 	for _, o := range obstacles {
@@ -61,9 +63,9 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	return nil
 }
 
-// upgradeSSO raises a revision's policy version to policy.SSOVersion in two cases: the steward passed --upgrade, or the
-// revision adds SSO and all hosts and brokers are new enough. Otherwise the version rises only when a feature needs it,
-// because older clients then stop working.
+// upgradeSSO switches a policy that uses SSO to the newer format version, policy.SSOVersion. Older clients cannot read
+// that version, so it switches in only two cases: the steward passed --upgrade, or this revision introduces SSO and all
+// hosts and brokers support the version.
 func (j joined) upgradeSSO(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document, asked bool) {
 	if next.V >= policy.SSOVersion || !next.HasSSO() {
 		return
@@ -108,8 +110,9 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 	return append(brokerObstacles(cluster, policy.RulesFor(version)), hostObstacles(seen, version)...), nil
 }
 
-// brokerObstacles returns the reasons why the cluster cannot use a rules version. It ignores unreachable brokers,
-// because once the rules are in force, a broker that does not support them cannot take part.
+// brokerObstacles returns the reasons why the brokers cannot run a given version of the cluster's rules: some broker is
+// too old, or the cluster has not switched to that version yet. Unreachable brokers are not checked, because a broker
+// that is too old cannot take part in the cluster after the switch.
 func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
 	var old []string
 	for _, b := range cluster.Brokers {

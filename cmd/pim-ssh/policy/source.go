@@ -67,7 +67,7 @@ func parseSource(path string, text []byte) (source, error) {
 	return source{path: path, text: text, File: file}, err
 }
 
-// exported returns the policy in force as a source without comments.
+// exported generates the text of a policy.yaml from the current signed policy. The text has no comments.
 func exported(chain policy.Chain) (source, error) {
 	s, err := parseSource(fmt.Sprintf("revision %d", chain.Ref().Revision), []byte(policyfile.Write(chain.Current())))
 	s.isExported = true
@@ -110,8 +110,8 @@ func (s source) with(change Change) (source, error) {
 	return changed, err
 }
 
-// caughtUp updates a source that matches an older revision with the changes published since. It returns false if the
-// source has unpublished changes, or cannot be edited.
+// caughtUp brings an outdated policy.yaml up to date, by applying the changes that were published since. It returns
+// false if the file has unpublished changes of its own, or cannot be edited automatically.
 func (s source) caughtUp(chain policy.Chain) (source, bool) {
 	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 {
 		return s, false
@@ -139,8 +139,8 @@ func (s source) canCatchUp(chain policy.Chain) bool {
 	return ok
 }
 
-// changesTo returns the differences between doc and the revision that signing this file would produce. It ignores the
-// expiry date and the pins, which policy.yaml does not contain.
+// changesTo lists how this policy.yaml differs from the signed revision doc. It ignores the fields that exist only in
+// signed revisions, Expires and Pins.
 func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
 	next := s.Next(chain, doc.Expires)
 	return policyfile.Difference(&doc, &next)

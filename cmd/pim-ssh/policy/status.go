@@ -113,8 +113,9 @@ func printStatus(env *cli.Env, s source, p published) error {
 	return refusal
 }
 
-// compare returns the state of a file, and the number of the equivalent revision, if any. Unless the file is in force,
-// it also returns an error that says why not.
+// compare compares a policy.yaml with the published policy. It returns a state such as "in-force" or "waiting", and the
+// number of the revision with the same content, if any. For every state but "in-force", it also returns an error that
+// explains the state.
 func (p published) compare(env *cli.Env, s source) (state string, matches uint64, err error) {
 	current := p.chain.Current()
 	says := func(doc *policy.Document) bool { return doc != nil && len(s.changesTo(p.chain, *doc)) == 0 }

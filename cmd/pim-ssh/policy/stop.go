@@ -37,7 +37,7 @@ func stopCommand(env *cli.Env) *cobra.Command {
 // stoppedJSON is what policy stop prints with -o json.
 type stoppedJSON struct {
 	Stopped string              `json:"stopped"` // the hash of the revision that was waiting
-	Policy  statement.PolicyRef `json:"policy"`  // the revision that replaced it
+	Policy  statement.PolicyRef `json:"policy"`  // the revision that was published in place of the stopped one
 }
 
 func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) error {
@@ -71,7 +71,8 @@ func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) 
 	return nil
 }
 
-// publishStop shows the waiting revision, asks for confirmation, and publishes the revision that stops it.
+// publishStop cancels a revision that is waiting for its delay, after showing it and asking for confirmation. It does
+// so by publishing another revision in its place, which changes nothing.
 func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, flags signFlags) error {
 	payload, err := policy.Draft(c.Chain().Stop(a.Proof.Hash()))
 	if err != nil {

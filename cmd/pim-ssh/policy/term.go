@@ -10,17 +10,18 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// A revision's term is its validity period. A revision contains its expiry date but not its signing date, so the term
-// is counted from when the brokers received the revision. That time is unverified, so the computed term is shown to the
-// steward, and is capped like a term in policy.yaml.
+// This file works out a revision's "term": how long the revision is valid, such as 90 days. A revision records when it
+// expires but not when it was signed, so we count from when the brokers say they received it. Brokers could lie about
+// that time, so the result is shown to the steward and limited to longestTerm.
 
 const (
 	longestTerm = 366 * statement.Day
-	// clockSlack is how far a steward's clock may be ahead of the brokers' without adding a day to the term.
+	// clockSlack is subtracted from a validity period before it is rounded up to whole days. Otherwise a steward's
+	// clock that is slightly fast would turn 90 days into 91.
 	clockSlack statement.Seconds = 3600
 )
 
-// wholeDays rounds a term up to whole days, and limits it to longestTerm.
+// wholeDays rounds a validity period up to whole days, and limits it to longestTerm.
 func wholeDays(term statement.Seconds) statement.Seconds {
 	return (min(term, longestTerm) - clockSlack + statement.Day - 1) / statement.Day * statement.Day
 }
@@ -46,8 +47,8 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	}
 
 	why := "the brokers cannot tell the term of revision %d"
-	// Such a short validity period was probably a typo, such as 3m for three months. Keeping it would cause a second
-	// outage.
+	// If the period is known here, it was an hour or less. That was probably a typo, such as 3m (minutes) for three
+	// months. Do not reuse it, or the policy would expire again at once.
 	if known {
 		why = "revision %d was valid for at most an hour"
 	}
@@ -57,16 +58,17 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	return term
 }
 
-// warnOfChangedTerm warns if a revision expires before the current one. It also warns if a file without "expires", such
-// as the output of policy show, would reset a custom term to the default.
+// warnOfChangedTerm warns if a new revision expires earlier than the current one. It also warns if a custom validity
+// period would go back to the default. That happens if the file has no "expires" setting, as in the output of policy
+// show.
 func (j joined) warnOfChangedTerm(ctx context.Context, env *cli.Env, r revision, term statement.Seconds) {
 	if r.doc.Revision == 1 {
 		return
 	}
 	before := r.before.Current()
 	if c := j.connection(); c != nil && term == policyfile.Lifetime && c.Chain().Ref() == r.before.Ref() {
-		// Allow a week of slack, because a file that was passed around for signatures reaches the brokers some days
-		// late.
+		// Do not warn if the current period seems up to a week shorter than the default. It is counted from when the
+		// brokers received the revision, and collecting the signatures may have taken days.
 		if was, known := currentTerm(ctx, c); known && was > 0 && (was > term || was < term-7*statement.Day) {
 			env.Term.Warn("warning: this changes the policy's term from %s to %s; to keep it, write in policy.yaml: "+
 				"expires: %[1]s", days(was), days(term))

@@ -24,13 +24,14 @@ func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.
 	distance = math.MaxInt
 	for age := range min(chain.Ref().Revision, searched) {
 		doc, _ := chain.At(chain.Ref().Revision - age)
-		// Each added or removed user is one change, which gives a cheap lower bound on the distance.
+		// Skip the expensive comparison if this revision cannot beat the best match so far. Each added or removed user
+		// counts as at least one difference.
 		if usersOnlyIn(doc, &next)+usersOnlyIn(&next, doc) >= distance {
 			continue
 		}
 
-		// Ignore the labels: a file without host_labels inherits the current ones, so they do not show how old the file
-		// is.
+		// If the draft has the current host labels, leave labels out of the comparison. A file without a host_labels
+		// section always gets the current labels, however old the file is.
 		if keepsLabels {
 			next.HostLabels = doc.HostLabels
 		}
@@ -64,8 +65,8 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	base, _ := nearestRevision(chain, *next)
 	current := *chain.Current()
 	current.Expires = 0 // every revision changes the expiry date
-	current.Pins = nil  // pins stay in force, so they cannot be reverted
-	current.Stops = ""  // stopping a revision does not change the policy
+	current.Pins = nil  // a later revision cannot undo Pins by leaving them out
+	current.Stops = ""  // Stops only names a cancelled revision, and is not a setting
 	for _, change := range cli.Without(policyfile.Difference(base, &current), policyfile.Difference(base, next)...) {
 		env.Term.Warn("this overrides a change made after revision %d: %s", base.Revision, change)
 	}
@@ -83,7 +84,8 @@ func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document
 	}
 }
 
-// warnOfReusedNames warns if a new user has a former user's name, because brokers store TOTP secrets by name.
+// warnOfReusedNames warns if a new user has the same name as a former user. Brokers store TOTP secrets by user name, so
+// the new user would inherit the former user's secret.
 func warnOfReusedNames(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	if next.Revision == 1 || usersOnlyIn(next, chain.Current()) == 0 {
 		return

@@ -8,7 +8,8 @@ import (
 
 // This file has the messages and checks that apply when the policy has stewards.delay.
 
-// waits reports whether the revision will wait for stewards.delay, unless more custodians sign it.
+// waits reports whether the revision must wait for the policy's delay (stewards.delay) before it takes effect. Enough
+// custodians' signatures lift the delay, so the answer can change as signatures are added.
 func (r revision) waits() bool {
 	before := r.before.Current()
 	if !before.Delays(r.doc) {
@@ -37,8 +38,9 @@ func (r revision) timing(asCustodian bool) []string {
 	return []string{"as soon as it is published"}
 }
 
-// checkTiming refuses a revision that would expire during its delay. It warns if the current policy would expire during
-// the delay, or if the revision replaces a waiting one.
+// checkTiming looks for problems with the delay between publishing a revision and its taking effect. It refuses a
+// revision that would expire before it takes effect. It warns if the current policy would expire in the meantime, or if
+// the revision would discard another that is still waiting.
 func checkTiming(c *cli.Connection, r revision) error {
 	before := r.before.Current()
 	from := c.Clock().Add(before.Stewards.Delay)
@@ -71,7 +73,7 @@ func checkNoOtherWaits(c *cli.Connection, r revision) error {
 			"revision that does nothing but remove users, keys or eligibility can overtake it", a.Revision, c.Time(a.From))
 }
 
-// explainAnnounced says when the revision that the brokers have announced takes effect.
+// explainAnnounced tells the user when a published but delayed revision will take effect.
 func explainAnnounced(c *cli.Connection) {
 	a := c.Announced()
 	if len(a.Stewards) == 0 {

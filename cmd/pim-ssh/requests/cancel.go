@@ -46,11 +46,12 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// cancelByID cancels the user's request or grant. With a full ID, it works even if the broker's copy fails
-// verification, because a user must always be able to give up access.
+// cancelByID cancels the user's request or grant. A user must always be able to give up access, so it goes ahead even
+// if the request that the broker returns cannot be verified. That case needs the full ID instead of a prefix.
 func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlags) error {
-	// With --wait, treat an ID that starts with g- as a grant, whatever the broker says. Otherwise a broker could skip
-	// the hosts' confirmation by showing the grant as a pending request.
+	// With --wait, an ID that starts with g- always counts as a grant, so that we wait for the hosts to confirm its
+	// end. Otherwise a dishonest broker could claim that the request is still pending, and we would report success
+	// without waiting.
 	granted := flags.wait != nil && strings.HasPrefix(id, "g-")
 
 	r, err := c.Find(ctx, id)

@@ -36,8 +36,8 @@ func EligibleRoles(_ context.Context, c *cli.Connection, _ string) []string {
 	})
 }
 
-// completeSubject returns a shell completion for ROLE[@SCOPE]. It offers the candidates before the @, and the role's
-// hosts and labels after it.
+// completeSubject returns a shell completion for ROLE[@SCOPE]. Until the user types an @, it offers the names from the
+// candidates argument. After the @, it offers the role's hosts and labels.
 func completeSubject(env *cli.Env, candidates ...cli.Candidates) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		role, scope, scoped := strings.Cut(typed, "@")

@@ -99,8 +99,9 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	return submitOrResume(ctx, c, body, flags)
 }
 
-// readHostRequest fetches and verifies the request behind a confirmation code. The host signs it, so a broker can only
-// hide the request or replay an old one.
+// readHostRequest fetches and verifies the command that the user ran with pim-ssh sudo on a host, given the
+// confirmation code that was printed there. The host signs its report of the command, so a broker cannot forge one. It
+// can only hide the report or replay an old one.
 func readHostRequest(ctx context.Context, c *cli.Connection,
 	code statement.AskCode) (hostRequest, map[statement.HostName]client.Host, error) {
 	brokers, err := c.API(ctx)
@@ -162,8 +163,8 @@ func isOwnAccount(person statement.Person, own, named statement.Account) bool {
 	return own == named || (person.FromDirectory() && own.Folded() == named.Folded())
 }
 
-// defaults fills in a missing --for and --why from the host's request. It refuses a duration that is longer than the
-// one requested on the host.
+// defaults fills in a missing --for or --why with the value from the pim-ssh sudo command on the host. It refuses a
+// --for that is longer than that command asked for.
 func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 	most := r.Asked.Duration
 	flags.duration = cmp.Or(flags.duration, cli.Duration(most))

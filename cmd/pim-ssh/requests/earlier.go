@@ -10,8 +10,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// earlierOf returns the requester's earlier use of the role, for an approver to review. Like the brokers, it returns a
-// Missing error for the user's own request, and for a request that is no longer pending.
+// earlierOf returns the requester's earlier grants of the same role, to help an approver decide. It returns a Missing
+// error if there is nothing to decide, because the request is the user's own or is no longer pending. The brokers would
+// answer the same.
 func earlierOf(ctx context.Context, c *cli.Connection, r client.Request) (reader.Earlier, error) {
 	if c.Owns(r) || r.State(c.Clock()) != api.Pending {
 		return reader.Earlier{}, broker.Refusef(broker.Missing, "", "you cannot approve or deny %s", r.ID())

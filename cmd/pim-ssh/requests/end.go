@@ -62,8 +62,9 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 		return withdraw(ctx, c, stem, related, flags.reason)
 	}
 
-	// With --wait, treat an ID that starts with g- as a grant, whatever the broker says. Otherwise a broker could skip
-	// the hosts' confirmation by showing the grant as a pending request.
+	// With --wait, an ID that starts with g- always counts as a grant, so that we wait for the hosts to confirm its
+	// end. Otherwise a dishonest broker could claim that the request is still pending, and we would report success
+	// without waiting.
 	mustBeGrant := timeout > 0 && strings.HasPrefix(id, "g-")
 	if how == statement.Revoke && !mustBeGrant && related.last(c.Clock()) == nil {
 		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending {
@@ -85,8 +86,10 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	return err
 }
 
-// grantsToEnd returns a grant and its extensions, in order, leaving out those that have expired. If that leaves
-// nothing, or the brokers did not list the grant that the user typed, it adds that grant with only its ID set.
+// grantsToEnd returns the unexpired grants among the one that the user named and its extensions, in order.
+//
+// If there are none, or the brokers' list lacks the named grant, it adds a placeholder with only that grant's ID. The
+// caller then still tries to end the grant.
 func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now statement.Time) (grants []broker.Grant) {
 	for _, r := range related.unexpired(now) {
 		grants = append(grants, *r.Grant)
@@ -100,9 +103,9 @@ func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now state
 	return grants
 }
 
-// submitEnds ends grants. One signature is usually enough, because brokers end a grant's extensions together with the
-// grant. It returns the result for the first grant that was ended. On error, the result holds the ID of the grant that
-// failed.
+// submitEnds revokes or cancels a grant and its extensions. Ending a grant also ends its extensions, so the user
+// usually signs only one message. The result describes the first grant that was ended. On error, it holds only the ID
+// of the grant that could not be ended.
 func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []broker.Grant, mayBeEnded bool) (endJSON, error) {
 	open := cli.Keep(grants, func(g broker.Grant) bool { return g.Ended == nil })
 	if len(open) == 0 {
@@ -172,9 +175,10 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 	return problem
 }
 
-// submitEnd signs and submits an End statement, and returns its audit log index. If mayBeEnded is set and the grant has
-// already ended, it returns how it ended instead. That is only the broker's claim, so the caller must verify the hosts'
-// reports.
+// submitEnd signs and submits the message that ends a grant, and returns the message's index in the audit log.
+//
+// If mayBeEnded is set, a grant that has already ended is not an error, and the "earlier" result says how it ended.
+// That information comes from the broker and is unverified, so the caller must still check the hosts' reports.
 func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	mayBeEnded bool) (index uint64, earlier statement.How, err error) {
 	if mayBeEnded {
@@ -197,8 +201,8 @@ func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	return 0, "", err
 }
 
-// howEnded returns how a grant was ended early. It returns "" if the grant was not ended, or cannot be read. Expiry
-// does not count, because the extensions of an expired grant may be active.
+// howEnded returns whether a grant was revoked, or returned by its user. The result is "" if neither happened, or if
+// the grant cannot be read. It is also "" for an expired grant, because access may continue under an extension.
 func howEnded(ctx context.Context, c *cli.Connection, id string) statement.How {
 	var ended *broker.Ended
 	if r, err := c.Grant(ctx, id); err == nil {
@@ -230,7 +234,8 @@ func asCancelled(sentence string) term.Cell {
 	return term.Cell{Text: sentence, OnTerminal: strings.Replace(sentence, "returned", "cancelled", 1)}
 }
 
-// reportUnconfirmed warns if sessions of a grant may still run. After --wait, that is an error instead.
+// reportUnconfirmed warns if some host has not confirmed the end of a grant, so that sessions may still be running
+// there. With --wait, it returns an error instead of warning.
 func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How, id broker.GrantID, timeout time.Duration,
 	n requestview.Confirmation) error {
 	if n.End != nil && requestview.DisputedText(*n.End) != "" {
@@ -251,9 +256,9 @@ func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How
 	return nil
 }
 
-// explainFailedEnd improves the hint of an error. It suggests the right command if the user tried to withdraw a request
-// that was granted, or to end a grant that was never issued. It also replaces the advice to request an expired grant
-// again.
+// explainFailedEnd improves the hint in the error from a failed withdraw, return or revoke. If the user mistook a grant
+// for a pending request, or the other way round, the hint names the right command. If the brokers' hint is to request
+// the access again, which the user does not want, the hint becomes pim-ssh show.
 func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How, stem broker.Stem, refusal error) error {
 	if refused, is := errors.AsType[*broker.Error](refusal); is && strings.HasPrefix(refused.Hint, "pim-ssh request ") {
 		return broker.Refusef(refused.Kind, "pim-ssh show "+cli.ShortID(stem.Grant()), "%w", refusal)
@@ -286,8 +291,8 @@ func notAGrant(c *cli.Connection, r client.Request) error {
 	return cli.Missing(endHint(c, r), "%s is not a grant: the request is %s", r.ID(), r.State(c.Clock()))
 }
 
-// resolveID expands an ID prefix. It does not contact a broker for a full ID, so that a grant can be ended even if the
-// broker's copy fails verification.
+// resolveID expands a prefix of a request or grant ID to the full ID. A full ID is accepted without looking it up, so
+// that users can end even a grant whose lookup would fail verification.
 func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id string) (broker.Stem, error) {
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		return stem, nil
@@ -308,7 +313,8 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	}
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
 		hint := listHint(how)
-		// The argument is probably a misspelt user name. Suggest "access list --user", which offers a correction.
+		// An argument without a dash is probably a misspelt user name instead of an ID. Suggest "access list --user
+		// NAME", because that command points out similar names.
 		if how == statement.Revoke && !strings.Contains(id, "-") {
 			hint += " --user " + cli.ShellWord(id)
 		}

@@ -60,8 +60,8 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 	return true, nil
 }
 
-// stopOrphans ends the pending extensions of grants that are over. Before rules version 9, brokers leave them pending
-// when a policy change ends a grant.
+// stopOrphans withdraws or denies pending requests to extend a grant that is already over. Such requests are left
+// behind when a policy change ends the grant, if the broker cluster runs a rules version older than 9.
 func stopOrphans(ctx context.Context, c *cli.Connection, how statement.How, related Related, reason string) (hadAny bool, err error) {
 	for _, r := range related.Open(c.Clock()).firsts() {
 		switch {
@@ -88,8 +88,9 @@ func findIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem) (r 
 	return r, err == nil && r.State(c.Clock()) == api.Pending
 }
 
-// explainFailedDenial suggests a workaround if a denial needs rules version 8. Earlier rules accept a denial only from
-// an approver who has not decided yet.
+// explainFailedDenial suggests asking another approver, if the user's denial may have failed because the broker cluster
+// is not upgraded. Before version 8 of the cluster's rules, a request can be denied only by an approver who has not yet
+// decided it.
 func explainFailedDenial(c *cli.Connection, r client.Request, refusal error) error {
 	hasDecided := slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Person == c.Person() })
 	needsRules8 := CheckMayDeny(c, r) == nil && (hasDecided || CheckMayDecide(c, r) != nil)

@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	hostsTimeout = 5 * time.Second        // how long to wait for hosts to confirm a grant's end, without --wait
-	hostsPause   = 100 * time.Millisecond // polling interval for every thousand hosts, because each response lists all hosts
-	slowPause    = time.Second            // added to the polling interval once hostsTimeout has passed
+	hostsTimeout = 5 * time.Second // how long to wait for hosts to confirm a grant's end, without --wait
+	// The pause between polls, per thousand hosts of the grant. Larger grants are polled less often, because each
+	// response lists all their hosts.
+	hostsPause = 100 * time.Millisecond
+	slowPause  = time.Second // added to the polling interval once hostsTimeout has passed
 )
 
 // ErrUnconfirmed is wrapped by the error of End if the grant was ended, but some host has not confirmed that.
@@ -101,8 +103,8 @@ func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (*reader.End, 
 	if err := w.readGrant(ctx, c); err != nil {
 		return nil, err
 	}
-	// Pass broker.Never, so that every host must confirm. The end time that the broker reports is unverified, and must
-	// not exempt any host.
+	// ReadEnd needs no confirmation from hosts that enrolled after the given end time. We cannot verify the end time
+	// that the broker reports, so pass broker.Never to make every host confirm.
 	end, err := w.reports.ReadEnd(ctx, broker.Never)
 	if end == nil {
 		return nil, cmp.Or(err, requestview.ErrNoEarlyEnd)
@@ -140,8 +142,9 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 	}
 }
 
-// awaitAll calls await for this grant and then for the related grants, because a host ends each of them separately. It
-// returns the first unconfirmed result, or else this grant's result.
+// awaitAll waits for hosts to confirm the end of this grant, and then of each other grant in the list, such as its
+// extensions. Hosts end and confirm each grant separately. It returns the result for the first grant that stays
+// unconfirmed, or this grant's result if all are confirmed.
 func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []broker.Grant, timeout time.Duration,
 	once bool) requestview.Confirmation {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -200,7 +203,8 @@ func (w *endWatcher) printProgress(c *cli.Connection, end reader.End) {
 }
 
 func (w *endWatcher) closedText(ends []broker.EndedOn) string {
-	// Hosts count a session under the grant in which it began, so an extension's count would be too low.
+	// Give no number of sessions for an extension. The hosts' count would miss the sessions that began under the
+	// original grant.
 	if w.grant != nil && w.grant.Extends != "" {
 		return "its sessions there have ended"
 	}

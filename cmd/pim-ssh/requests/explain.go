@@ -29,11 +29,12 @@ import (
 
 // explanation is what `explain` prints: the rules, which of them block the user, who may approve, and what to run next.
 type explanation struct {
-	What        string            `json:"what"` // what is being explained: a role such as "db-admin@db1", an ID, a host, or "refusal"
-	Person      statement.Person  `json:"person"`
-	Lines       []string          `json:"says"`   // a summary of the role, host, request or grant
-	Problems    []string          `json:"stops"`  // what blocks access; empty if nothing does
-	Rules       []policyfile.Rule `json:"rules"`  // the role's rules; for a host, one item per role
+	What     string           `json:"what"` // what is being explained: a role such as "db-admin@db1", an ID, a host, or "refusal"
+	Person   statement.Person `json:"person"`
+	Lines    []string         `json:"says"`  // a summary of the role, host, request or grant
+	Problems []string         `json:"stops"` // what blocks access; empty if nothing does
+	// The rules of the role being explained; when explaining a host, one entry for each role that covers the host.
+	Rules       []policyfile.Rule `json:"rules"`
 	Needs       []broker.Need     `json:"needs"`  // approvals that are missing
 	OnlyBrokers []string          `json:"unseen"` // the names of the role's settings that only brokers can check
 	Next        []string          `json:"next"`   // suggested next commands
@@ -41,7 +42,9 @@ type explanation struct {
 	// What a compromised identity provider could do with the roles being explained.
 	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
 
-	title string // overrides the output's title, for when the What field already names the user
+	// If set, title replaces What in the heading. The heading appends the user's name, which would appear twice if What
+	// contains it too.
+	title string
 }
 
 // asker is the user whose access is being explained.
@@ -267,7 +270,8 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 	e.Next = append(next, e.Next...)
 }
 
-// addBlock adds a problem if the user needs SSO for the role and the brokers report that their SSO identity is blocked.
+// addBlock checks whether the user's SSO identity has been blocked. If so, it adds that to e.Problems and returns true.
+// It skips the check if the user can request the role without SSO.
 func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyfile.Query) (stops bool) {
 	byName := q.Policy.As(nil)
 	role := q.Role()
@@ -360,7 +364,9 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 			c.Time(r.Grant.Until))}
 		e.Problems = append(whyEnded(c, r), whyUnusable(ctx, c, r)...)
 		e.Next = nextForGrant(ctx, c, r, now)
-		if len(r.Labels) == 0 { // Skip this for a request by label, because only one of its hosts was fetched.
+		// Look for missing hosts only if the request names its hosts. For a request by label we fetched just one host,
+		// so all the others would seem to be missing.
+		if len(r.Labels) == 0 {
 			e.addMissingHosts(c.Env, *r.Grant, hosts)
 		}
 	case r.Invalid != nil && state == api.Pending:
@@ -391,12 +397,14 @@ func (e *explanation) addMissingHosts(env *cli.Env, g broker.Grant, found client
 	}
 }
 
-// whyEnded says how a grant ended, or why the policy in force would no longer give it.
+// whyEnded says how a grant was ended early. If it was not, but the current policy would refuse the grant, whyEnded
+// gives the reason for that.
 func whyEnded(c *cli.Connection, r client.Request) []string {
 	if r.Grant.Ended != nil {
 		return requestview.EndedText(c, r)
 	}
-	// A grant stays valid after the identity provider retires the key that signed its token.
+	// Ignore ErrNoKey, which means that the identity provider has retired the key that signed an SSO token. That does
+	// not invalidate an existing grant.
 	if _, err := broker.Prove(c.Chain(), r.Dossier); err != nil && !errors.Is(err, idtoken.ErrNoKey) {
 		return []string{"the current policy would not grant this: " + err.Error()}
 	}
@@ -435,7 +443,8 @@ func nextForPending(c *cli.Connection, r client.Request, now statement.Time) []s
 	return []string{"pim-ssh show " + cli.ShortID(r.ID())}
 }
 
-// explainRefusal shows the last refusal, and explains what it was about.
+// explainRefusal repeats the last refusal that the user got on this computer, and explains the role, host or request
+// that was refused.
 func explainRefusal(ctx context.Context, c *cli.Connection, who asker) (explanation, error) {
 	last, err := c.LastRefusal()
 	if err != nil {

@@ -126,7 +126,8 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 	return r, related, err
 }
 
-// warnOfRunningGrant tells a user who requests a role again that the new grant does not keep their sessions open.
+// warnOfRunningGrant warns a user who requests a role that they already have. Their open sessions will end with the old
+// grant despite the new one, so it suggests pim-ssh extend instead.
 func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request) {
 	// The grants come newest first. Ignore the error, because they are needed only for a warning.
 	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants)

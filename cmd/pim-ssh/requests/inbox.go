@@ -52,12 +52,13 @@ type Item struct {
 	json any
 	Next string // a hint with the command that handles the item
 
-	at   statement.Time // when the item arrived; if zero, the text in Row is shown
+	at   statement.Time // when the item arrived, for the ASKED column; if zero, that column shows its text from Row
 	tone term.Tone      // the colour of the ROLE column
 
 	isEarly bool // the item is a review that cannot be signed yet, because the access has not ended
 
-	// A terminal shows a request's reason alone in the WHY column, and the notes about it under the table.
+	// The request's reason, and remarks about the request such as "extension". A terminal shows the reason in the WHY
+	// column, and the remarks below the table.
 	reason string
 	notes  []string
 
@@ -214,7 +215,8 @@ func (in Inbox) printNew(c *cli.Connection, printed map[string]bool) error {
 	return nil
 }
 
-// printAlone prints an item outside the table. A task goes to stderr, because scripts read IDs from the first column.
+// printAlone prints a single item without the table's header. Tasks have no ID, so they go to stderr: scripts expect
+// each line of stdout to start with an ID.
 func (item Item) printAlone(t *term.Terminal) {
 	if item.Task != "" {
 		t.Warn("%s; run: %s", item.Task, item.Next)
@@ -359,8 +361,8 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	return items, err
 }
 
-// reviewItem describes a grant that needs review. It uses the signed request if brokers still hold it, and otherwise
-// marks the reason as unverified.
+// reviewItem returns the inbox item for a grant that needs review. It takes the user, role and reason from the signed
+// request. If the brokers no longer have that request, it shows what they report, and marks the reason as unverified.
 func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, held api.RequestView) Item {
 	hosts := ""
 	reason := review.Reason + cli.Unverified
@@ -416,7 +418,8 @@ type proposalJSON struct {
 	Effects  hosts.LabelEffects `json:"label_effects,omitzero"`
 }
 
-// proposalItems returns the policy revision that waits, unless the steward has signed it.
+// proposalItems returns an inbox item for the proposed policy revision, if there is one that this steward has not
+// signed yet.
 func proposalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	p, err := c.Proposal(ctx)
 	if errors.Is(err, client.ErrNoProposals) {

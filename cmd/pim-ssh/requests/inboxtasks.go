@@ -14,16 +14,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 )
 
-// taskJSON is an inbox task in JSON. It shares no key with the inbox's other lines, so that no script mistakes it for
-// one of them.
+// taskJSON is what `inbox -o json` prints for a task. Its field names differ from those of all other inbox items, so
+// that a script cannot mistake a task for a request or review.
 type taskJSON struct {
 	Task    string `json:"task"`
 	About   string `json:"about"`
 	Command string `json:"command"`
 }
 
-// item returns the task as an inbox item. The occasion argument becomes part of the item's key, so that --watch prints
-// a task again when it recurs.
+// item returns the task as an inbox item. The occasion, such as a due date, tells repeats of the same task apart. It
+// goes into the item's key, because inbox --watch prints each key only once.
 func (t taskJSON) item(occasion any, text string) Item {
 	return Item{Key: fmt.Sprint(t, occasion), json: t, Task: text, Next: t.Command}
 }
@@ -72,7 +72,8 @@ func blockedKeyItems(ctx context.Context, c *cli.Connection) (items []Item, _ er
 		}
 	}
 
-	// Drop duplicates, because one command replaces all of a user's keys.
+	// Drop duplicate tasks. Several blocked keys of one user can produce the same task, because one command replaces
+	// them all.
 	slices.SortFunc(items, func(a, b Item) int { return cmp.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(items, func(a, b Item) bool { return a.Key == b.Key }), err
 }

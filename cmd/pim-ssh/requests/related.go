@@ -43,8 +43,8 @@ func readRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) (Rela
 	byStem := map[broker.Stem]api.RequestView{}
 	extends := map[broker.Stem]broker.Stem{}
 	for _, view := range views {
-		// The stem (the ID without r- or g-) is derived from the request's hash, so a broker cannot forge a link
-		// between unrelated requests.
+		// Record which grant each request extends. A broker cannot forge these links: a request's stem (its ID without
+		// r- or g-) comes from its hash, so altering the Extends field would change the stem.
 		var body statement.Request
 		if statement.DecodeStrict(view.Dossier.Request.Payload, &body) == nil {
 			byStem[view.Dossier.Stem()] = view
@@ -86,7 +86,8 @@ func (all Related) openGrants(now statement.Time) Related {
 	return all.Open(now).where(func(r client.Request) bool { return r.Grant != nil })
 }
 
-// unexpired returns the grants whose signed window is not over, whether or not brokers say that they were ended.
+// unexpired returns the grants that have not reached their expiry time. It includes grants that the brokers report as
+// revoked or cancelled.
 func (all Related) unexpired(now statement.Time) Related {
 	return all.where(func(r client.Request) bool { return r.Grant != nil && now < r.Grant.Until })
 }
@@ -102,8 +103,9 @@ func (all Related) firsts() Related {
 	})
 }
 
-// Current returns the request or grant to end if the user wants to end r. That is normally the earliest related grant
-// that is still open. If there is none, or r is pending, it returns r.
+// Current returns what to end when the user cancels or revokes r. Access may continue under an extension after r has
+// expired, so this is the earliest related grant that is still active or scheduled. If there is none, or r is still
+// pending, it returns r.
 func (all Related) Current(r client.Request, now statement.Time) client.Request {
 	open := all.openGrants(now)
 	if len(open) == 0 || r.State(now) == api.Pending {
@@ -121,7 +123,8 @@ func (all Related) last(now statement.Time) *client.Request {
 	return new(slices.MaxFunc(grants, func(a, b client.Request) int { return cmp.Compare(a.Grant.Until, b.Grant.Until) }))
 }
 
-// continuationJSON names the related grant that expires last, if it differs from the grant being shown.
+// continuationJSON says that access continues under another grant, such as an extension of the one being shown. It
+// names the grant that expires last.
 type continuationJSON struct {
 	Grant broker.GrantID `json:"grant"`
 	Until statement.Time `json:"until"`
@@ -135,8 +138,8 @@ func (all Related) continuation(of broker.Stem, now statement.Time) *continuatio
 	return &continuationJSON{last.Grant.ID, last.Grant.Until}
 }
 
-// Continues returns a line that says under which related grants access continues, and until when. It returns nil if no
-// other grant lasts longer.
+// Continues returns a line like "this access continues until TIME, under g-7k2mq" if a related grant, such as an
+// extension, outlasts the given one. Otherwise it returns nil.
 func (all Related) Continues(c *cli.Connection, of broker.Stem) []string {
 	next := all.continuation(of, c.Clock())
 	if next == nil {

@@ -34,7 +34,7 @@ type requestFlags struct {
 	timeout                      string
 
 	prompts         bool // ask on the terminal for what is missing
-	offersEmergency bool // plain ssh would also offer an emergency role
+	offersEmergency bool // the request comes from ssh's prompt, and one of the roles on offer there is an emergency role
 
 	cleansUp bool // the caller cancels the request after any error
 	// If set, this callback receives the submitted request. The command then does not wait for a decision, and the
@@ -93,7 +93,7 @@ func (f *requestFlags) register(cmd *cobra.Command) {
 // instead of the @, and a reason without quotes.
 func roleAndScope(env *cli.Env, flags *requestFlags) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		env.OpenTerminal() // cobra checks arguments before the flags have been applied
+		env.OpenTerminal() // Create env.Term from the flags now, because cobra runs this check before the hook that normally does so.
 		if len(args) == 0 && env.MayAsk() {
 			return nil
 		}
@@ -269,8 +269,8 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if err != nil {
 		return err
 	}
-	// Fetch the expiry time, because only the brokers know whether a scheduled request expires when its requested
-	// window ends.
+	// Fetch the request's expiry time for the JSON output. The brokers may expire a scheduled request earlier than it
+	// says, at the time when the requested access would have ended.
 	if r.At != 0 && c.JSON() {
 		if filed, err := c.Find(ctx, string(r.ID())); err == nil {
 			r.Expires = filed.Expires
@@ -282,7 +282,8 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	}
 	printOwnAccountNotes(c, r)
 	hosts.PrintUnready(ctx, c, r.ID())
-	// Do not warn a CI job, because its workload identity's other grants belong to other jobs.
+	// Warn if the user already has this role. Skip that in a CI job (cleansUp), because jobs share one identity, so the
+	// existing grant would be another job's.
 	if r.Extends == "" && r.Admin == "" && !flags.cleansUp {
 		warnOfRunningGrant(ctx, c, r)
 	}
@@ -395,7 +396,8 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	printed := 0
 	granted, err := c.Wait(waiting, r, func(r client.Request) { printed = printApprovals(c, r, printed) })
 	if err != nil {
-		switch broker.KindOf(err) { // If the error means that the request is over, suggest making a new request.
+		// If the request was denied, was withdrawn or has expired, suggest the command that requests the access again.
+		switch broker.KindOf(err) {
 		case broker.Denied, broker.Conflict, broker.Expired:
 			err = cli.WithHint(err, requestCommandLine(r))
 		}
@@ -421,15 +423,18 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	return printGrant(c, granted, where)
 }
 
-// saveKeyIfOpen handles a wait that stopped while the request is still open. It saves the key for later, and tells the
-// user how to continue.
+// saveKeyIfOpen saves the request's private key, so that a later command can fetch the certificate, and tells the user
+// how to continue. It does so only if the request can still be granted, because waiting stopped on a timeout, Ctrl-C or
+// a broker outage.
 func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private crypto.Signer) error {
 	var late *cli.TimedOut
 	if !errors.As(reason, &late) && !errors.Is(reason, cli.ErrInterrupted) &&
 		broker.KindOf(reason) != broker.Unavailable {
 		return nil
 	}
-	if c.Stdout != nil { // Skip the warning under plain ssh, where it would appear after the shell's next prompt.
+	// Stdout is nil when ssh runs this program. Skip the warning then, because ssh exits on Ctrl-C and the text would
+	// land after the shell's next prompt.
+	if c.Stdout != nil {
 		warnStillOpen(c, r)
 	}
 	return saveKey(c, r, private)

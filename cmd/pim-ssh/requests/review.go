@@ -127,8 +127,8 @@ func SignReview(ctx context.Context, c *cli.Connection, stem broker.Stem, why st
 	return nil
 }
 
-// showOpenReview shows the activity of an ended emergency grant that brokers remember only because it awaits review. If
-// the ID matches no such grant, it returns the error that the caller passed in.
+// showOpenReview shows the activity of an old emergency grant that still needs a review. The brokers no longer hold
+// such a grant, so it is looked up among the open reviews. If it is not there, the "missing" error is returned.
 func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing error) error {
 	found, err := reviewsNamed(ctx, c, id)
 	if err != nil || len(found) != 1 {

@@ -73,8 +73,8 @@ func parseHosts(text string) (roleScope, error) {
 	return s, nil
 }
 
-// filter returns which hosts to fetch in order to build a request for the scope, or to explain why the scope is
-// invalid.
+// filter returns the query for the hosts that the scope selects. Callers need those hosts to build a request, or to
+// explain why the scope is invalid.
 func (s roleScope) filter(role policy.Role) api.HostFilter {
 	if len(s.Names) > 0 {
 		return api.HostsNamed(s.Names...)

@@ -59,9 +59,10 @@ type details struct {
 	whyRevoked   string
 }
 
-// readDetails fetches the activity and end state of a request's grant. It warns if brokers contradict the signed
-// statements, or reports are missing. For a grant on many hosts, it verifies their confirmations of the end only if
-// verifyHosts is set.
+// readDetails fetches what was done under a request's grant and, if the grant ended early, which hosts have confirmed
+// that. If the grant has many hosts, their confirmations are verified only if verifyHosts is set.
+//
+// It warns if the brokers contradict the signed messages, or if host reports are missing.
 func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verifyHosts bool) details {
 	state := r.State(c.Clock())
 	if r.AwaitsBroker {
@@ -98,8 +99,9 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 	return d
 }
 
-// withRelatedEnd adds a warning to an expired grant if hosts have not confirmed the end of its extension. The sessions
-// that may still run are listed under the expired grant.
+// withRelatedEnd handles a grant that is over, and whose extension was then revoked or cancelled. If some host has not
+// confirmed the extension's end, it adds that warning to this grant too. Sessions are listed under the grant in which
+// they began, and they may still be running.
 func (d details) withRelatedEnd(ctx context.Context, c *cli.Connection, related Related) details {
 	for _, r := range related.unexpired(c.Clock()) {
 		if d.confirmation.Warning != "" || requestview.IsOpen(d.Request, c.Clock()) || r.Grant.Ended == nil || r.Hash == d.Hash {
@@ -125,7 +127,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	case !c.JSON():
 		card := d.card(ctx, c).With(earlier.Fields(before, unknown))
 		continues := term.Field{Label: "note", Lines: related.Continues(c, r.Dossier.Stem()), Tone: term.Waiting}
-		// Put the note right below the summary, which may describe the access as over.
+		// The summary may say that this grant is over, so put the note that access continues directly below it.
 		card.Fields = slices.Insert(card.Fields, 1, continues)
 		c.Term.Card(card)
 		return nil
@@ -198,8 +200,8 @@ func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string
 	return revocation.Why
 }
 
-// withEnd adds who ended a grant. That is unverified, because the grant proof does not include the signed End
-// statement. It adds nothing if the grant is still open, or no broker answers.
+// withEnd asks the brokers who ended a grant, and stores the answer in r.GrantView. The answer is unverified, because
+// it comes without that user's signature. If the grant is still open or no broker answers, nothing is added.
 func withEnd(ctx context.Context, c *cli.Connection, r client.Request) client.Request {
 	if r.Grant.Ended == nil && r.Grant.Phase(c.Clock()) != broker.PhaseLapsed {
 		return r

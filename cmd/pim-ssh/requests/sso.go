@@ -16,8 +16,8 @@ import (
 
 // This file makes sure, before anything is signed, that the user has the SSO session that a request or approval needs.
 
-// signInToBeEligible runs an SSO login if the user cannot request the role without one. That login already meets the
-// role's requirements, so that the user visits the browser only once.
+// signInToBeEligible runs an SSO login if the user cannot request the role without one. The login also asks for
+// everything else that the role requires, such as MFA, so that the user is not sent to the browser a second time.
 func signInToBeEligible(ctx context.Context, c *cli.Connection, name statement.RoleName, flags requestFlags) error {
 	_, known := c.Policy().Roles[name]
 	if !known {
@@ -35,7 +35,8 @@ func signInToBeEligible(ctx context.Context, c *cli.Connection, name statement.R
 	})
 }
 
-// ssoMayMakeEligible reports whether a role is for SSO groups, and a login would show whether the user is in one.
+// ssoMayMakeEligible reports whether logging in with SSO could make the user eligible for a role. That is so if the
+// role is open to SSO groups, and the user has no SSO session yet that lists their groups.
 func ssoMayMakeEligible(c *cli.Connection, name statement.RoleName) bool {
 	doc := c.Policy()
 	groups := policy.DirectoryGroups(doc.Roles[name].AskerNames())
@@ -71,8 +72,8 @@ func dateAnew(c *cli.Connection, body statement.Request) (_ statement.Request, e
 	if body.Extends == "" {
 		body.Expires = body.Expires.Add(body.Created.Sub(asked))
 	}
-	// Move a start time that passed during the wait up to now. A start time that was in the past from the outset stays,
-	// so that it is refused.
+	// If the scheduled start passed while we waited for the user, start now instead. If the user gave a start that was
+	// already in the past, leave it unchanged, so that the request is refused.
 	if body.At >= asked {
 		body.At = max(body.At, body.Created)
 	}
@@ -95,9 +96,11 @@ func signInToDecide(ctx context.Context, c *cli.Connection, r client.Request, de
 // worthSigningIn is how much longer a new SSO session must last than the current one for a new login to be suggested.
 const worthSigningIn statement.Seconds = 5 * 60
 
-// signInFor runs an SSO login if a request or decision needs one. The restsOn callback returns the required SSO
-// session, or an error if there is none. If the session would expire before the grant does, signInFor warns and offers
-// a new login.
+// signInFor runs an SSO login if a request or decision needs one. If the SSO session would expire before the grant
+// does, it warns and offers a new login.
+//
+// The restsOn callback returns the SSO session that the request or decision would use. It returns nil if no session is
+// needed, and an error if the user must log in first.
 func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayAsk bool,
 	restsOn func() (*policy.SignIn, error)) error {
 	var s *policy.SignIn
@@ -150,8 +153,9 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	return fmt.Sprintf("%s; if you are now a member of %s, run: %s", hint, which, c.LoginCommand(again))
 }
 
-// checkInboxSession returns an error if a listed user's SSO session has expired, so that their inbox lacks the requests
-// that their SSO groups can approve.
+// checkInboxSession returns an error if the inbox is incomplete because the user's SSO session has expired. A user with
+// a key in the policy can still read the inbox then, but no longer sees the requests that they could approve through an
+// SSO group.
 func checkInboxSession(c *cli.Connection) error {
 	s := c.SignedIn()
 	if s == nil || c.Clock() < s.Until || !c.SignsByListedKey() {

@@ -13,16 +13,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// unconfirmedJSON describes an ended grant whose end some host has not confirmed. pim-ssh status prints it if the grant
-// is not listed already. It has none of grantJSON's identifying fields, so that no script mistakes it for access.
+// unconfirmedJSON describes a grant that ended early, but whose end some host has not confirmed. pim-ssh status prints
+// it for grants that are not in its main list. The ID's field is named ended_grant, so that a script cannot mistake the
+// line for an active grant.
 type unconfirmedJSON struct {
 	Grant      broker.GrantID  `json:"ended_grant"`
 	Revocation *revocationJSON `json:"revocation"`
 }
 
-// unconfirmedEnds returns the grants that ended early and still lack a confirmation from some host. It takes the
-// broker's list, and also checks the hosts' signed reports for the user's own latest grants. Grants that the broker
-// omitted come first.
+// unconfirmedEnds returns the grants that ended early, but whose end some host has not confirmed. The broker provides
+// that list, but could leave grants out. So the user's own recent grants are also checked against the hosts' signed
+// reports, and any that the broker left out are put first.
 func unconfirmedEnds(ctx context.Context, c *cli.Connection, reports *reader.Reports, own []client.Request) ([]api.EarlyEnd, error) {
 	listed, err := requestview.ListUnconfirmed(ctx, c)
 	if errors.Is(err, reader.ErrEndsNotListed) { // not fatal: the user's own grants are still checked below
@@ -43,8 +44,8 @@ func unconfirmedEnds(ctx context.Context, c *cli.Connection, reports *reader.Rep
 	return append(omitted, listed...), err
 }
 
-// printUnconfirmedJSON prints a line for each grant whose end is unconfirmed, unless the grant has already been
-// printed.
+// printUnconfirmedJSON prints a JSON line for each grant whose early end some host has not confirmed. It skips the
+// grants in the "printed" argument.
 func printUnconfirmedJSON(ctx context.Context, c *cli.Connection, reports *reader.Reports, ends []api.EarlyEnd,
 	printed []client.Request) error {
 	for _, end := range ends {

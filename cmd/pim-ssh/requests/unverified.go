@@ -14,8 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// unverifiedJSON is what show prints for an unverified grant. It has no top-level id or phase, so that no script
-// mistakes it for access.
+// unverifiedJSON is what pim-ssh show prints for a grant that cannot be verified. It lacks the usual top-level id and
+// phase fields, so that a script cannot mistake it for a valid grant.
 type unverifiedJSON struct {
 	Grant      broker.GrantID   `json:"unverified_grant"`
 	State      string           `json:"state"`
@@ -34,8 +34,9 @@ type claimedGrantJSON struct {
 	Phase  broker.Phase         `json:"phase"`
 }
 
-// showIfUnverified shows a grant that Find refused because an identity provider's key is unavailable. It always returns
-// an error, so that scripts do not rely on a grant that the brokers could have forged.
+// showIfUnverified shows a grant that failed verification because the identity provider's signing key is unavailable.
+// The brokers could have forged such a grant, so it returns an error even after showing the grant, to stop scripts from
+// relying on it.
 func showIfUnverified(ctx context.Context, c *cli.Connection, id string, refusal error) error {
 	u, found := reader.FindUnverified(ctx, c.Client, id, refusal)
 	if !found {

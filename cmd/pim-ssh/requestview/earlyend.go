@@ -162,7 +162,8 @@ func readConfirmation(ctx context.Context, c *cli.Connection, reports *reader.Gr
 // ErrNoEarlyEnd means that a grant is known to have ended early, but the broker does not report that.
 var ErrNoEarlyEnd = errors.New("the broker does not report that the grant has ended")
 
-// AddTo puts the warning under the state of a request's card, and says which hosts have confirmed.
+// AddTo inserts two fields below the "state" field of a request's card: a warning if sessions may still be running, and
+// the hosts that have confirmed the grant's end.
 func (n Confirmation) AddTo(card term.Card) term.Card {
 	warning := term.Field{Label: "warning", InSummary: true, Lines: n.warnings(), Tone: term.Danger}
 	confirmed := term.Field{Label: "confirmed"}

@@ -28,7 +28,8 @@ const (
 type RequesterJSON struct {
 	KnownBy knownBy        `json:"known_by"`
 	SignIn  *policy.SignIn `json:"sign_in,omitzero"` // lists only the groups that the role mentions
-	// For a workload identity: the claims that the policy checks, plus jobClaims.
+	// Claims is set only for a workload identity, such as a CI job. It holds the token claims that the policy checks,
+	// and those that describe the job (see jobClaims).
 	Claims   map[string]string     `json:"claims,omitempty"`
 	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
 }
@@ -89,8 +90,9 @@ func whoText(r client.Request) string {
 	return fmt.Sprintf("%s, account %s", r.Person, entry.Account)
 }
 
-// askerFields returns the card fields for RequesterJSON. Text that an identity provider or a job's author controls is
-// shown quoted, under a fixed label.
+// askerFields returns the card fields that show how the requester was authenticated. An identity provider or a CI job's
+// author controls the token's claims, so their values are shown as quoted text, and the labels never come from the
+// token.
 func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	asker := NewRequesterJSON(r)
 	if asker == nil {

@@ -22,7 +22,7 @@ type Sentence struct {
 	Verb  string
 	What  string
 	Where string // "" for an admin role
-	For   string // "" for a grant that ended early
+	For   string // the duration, such as "1 hour"; "" for a grant that ended early
 }
 
 func (s Sentence) String() string {
@@ -73,10 +73,13 @@ func grantVerb(g broker.Grant, now statement.Time) string {
 	case broker.PhaseLapsed:
 		return "had"
 	}
-	return "was granted" // Avoid "had": the grant may never have started, or may still be active on some host.
+	// The grant was ended early. "had" could be false, because the grant may have ended before it started, or may still
+	// be active on some host.
+	return "was granted"
 }
 
-// WhatText says in a few words what a role gives. It never goes by the role's name or description.
+// WhatText describes a role's privileges in a few words, such as "full root". It derives the text from the role's
+// settings, never from its name or description.
 func WhatText(role policy.Role) string {
 	switch {
 	case role.Admin != "":

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Summary is what a reader should understand of a request within seconds. It opens the card in a terminal and the
-// request's page in a browser, and it is the request's row in every web list.
+// Summary holds the key facts of a request. It appears at the top of the request's details, in a terminal or a browser,
+// and as the request's row in web lists.
 type Summary struct {
 	Sentence
 	ID             string // the request ID, or the grant ID once it is granted
@@ -43,9 +43,9 @@ func Summarise(c *cli.Connection, r client.Request) Summary {
 	return s
 }
 
-// asDescribed chooses the policy revision by which to describe a request, and reports whether the role's privileges
-// have changed since. A closed request is shown with the riskier version of the role, so that narrowing a role cannot
-// make past access look harmless.
+// asDescribed handles a role whose privileges have changed since the request was made, and reports whether they have.
+// If the request or grant is over, it sets r.Under to the old or the new policy, whichever makes the role riskier.
+// Otherwise removing privileges from a role would make past access look harmless.
 func asDescribed(c *cli.Connection, r client.Request) (_ client.Request, hasChanged bool) {
 	then, known := c.Chain().At(r.Policy.Revision)
 	if !known || then.Revision == r.Under.Revision || slices.Equal(policyfile.Gives(then.Roles[r.Role]), policyfile.Gives(r.Under.Roles[r.Role])) {
@@ -112,7 +112,8 @@ func Answers(r client.Request, now statement.Time) (answers []client.Decision) {
 	return answers
 }
 
-// approvalsText returns text like "1 of 2 approvals". Surplus approvals for one part of the quorum are not counted.
+// approvalsText returns text like "1 of 2 approvals". It counts only approvals that help: if a role needs one from each
+// of two teams, two from the same team count as one.
 func approvalsText(r client.Request, answers int) string {
 	needed := 0
 	for _, part := range r.Under.Roles[r.Role].Quorum() {
@@ -125,7 +126,9 @@ func approvalsText(r client.Request, answers int) string {
 
 	given := needed - missing
 	needed += max(r.View.MoreApprovals, 0)
-	if r.AwaitsBroker { // the role's quorum is met, so r.Needs lists only the broker's extra demands
+	// The request has all the approvals that the role requires, but the broker demands more. r.Needs then lists only
+	// those extra approvals.
+	if r.AwaitsBroker {
 		given = min(answers, needed-missing)
 	}
 	if needed == 0 {

@@ -32,7 +32,8 @@ func UnverifiedCard(c *cli.Connection, u reader.UnverifiedGrant) term.Card {
 	}}
 }
 
-// ConfirmationOfUnverified is ConfirmationOf for an unverified grant.
+// ConfirmationOfUnverified checks whether hosts have confirmed the end of a grant that cannot be verified. It returns
+// the zero value if the grant is still open.
 func ConfirmationOfUnverified(ctx context.Context, c *cli.Connection, u reader.UnverifiedGrant, reports *reader.GrantReports) Confirmation {
 	if u.IsOpen() {
 		return Confirmation{}

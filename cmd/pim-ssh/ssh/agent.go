@@ -12,9 +12,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// ssh offers every key in the ssh-agent to every host, before any key file, and sshd allows only a few attempts. So
-// after setup, grant certificates are kept out of the ssh-agent by default. If they are in it anyway, ssh is told not
-// to offer them to an enrolled host for a login that uses no grant.
+// This file stops grant certificates from breaking other logins. ssh offers every key in the ssh-agent to every host
+// before it tries any key file, and sshd allows only a few attempts. Certificates in the ssh-agent could use them all
+// up.
+//
+// So after setup, certificates are not added to the ssh-agent by default. If some are there anyway, ssh is told to skip
+// them when it logs in to an enrolled host without a grant.
 
 // noAgentPath returns the path of the marker file that keeps certificates out of the ssh-agent, or "" if there is no
 // home directory.
@@ -49,8 +52,9 @@ func chooseAgent(c *cli.Connection, use bool) error {
 	return nil
 }
 
-// withoutGrants returns options that stop ssh from offering the grant certificates in the ssh-agent. ssh can only
-// exclude a whole certificate type, so it returns nil if the user has other certificates too.
+// withoutGrants returns options that stop ssh from offering the grant certificates in the ssh-agent. The only way to do
+// that is to disable the whole certificate algorithm. So it returns nil if the user has other certificates, which could
+// stop working too.
 func (a *attempt) withoutGrants(ctx context.Context) []string {
 	if a.ssh.args == nil || !a.Grants.AgentHasOnlyGrants() {
 		return nil
@@ -74,8 +78,8 @@ func (a *attempt) withoutGrants(ctx context.Context) []string {
 	return []string{keyword + " " + strings.Join(accepted, ",")}
 }
 
-// mayCertify reports whether ssh might load a certificate along with an IdentityFile. ssh -G expands neither ~ nor
-// tokens, so a path that cannot be resolved here is assumed to have a certificate.
+// mayCertify reports whether an IdentityFile from the output of ssh -G may come with a certificate. ssh -G does not
+// expand ~user, %h or variables. A path that contains those cannot be checked, so the answer for it is true.
 func (a *attempt) mayCertify(identityFile string) bool {
 	if below, is := strings.CutPrefix(identityFile, "~/"); is {
 		identityFile = filepath.Join(a.Getenv("HOME"), below)

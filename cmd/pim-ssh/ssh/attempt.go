@@ -40,8 +40,9 @@ func newAttempt(env *cli.Env, ssh sshProcess, mayAsk bool) (*attempt, error) {
 	return a, err
 }
 
-// attemptOf is newAttempt for a command that ssh runs. It allows prompts only if stderr is a terminal: Ansible and
-// editors capture ssh's stderr, and nobody would see a prompt.
+// attemptOf calls newAttempt for pim-ssh match and pim-ssh known-hosts, which are run by ssh. It allows prompts only if
+// stderr is a terminal. Otherwise a program such as Ansible or an editor is probably running ssh, and nobody would see
+// a prompt.
 func attemptOf(env *cli.Env, caller sshProcess) (*attempt, error) {
 	return newAttempt(env, caller, caller.args != nil && term.IsTerminal(env.Stderr))
 }
@@ -106,7 +107,7 @@ func (a *attempt) fetchHosts(ctx context.Context, timeout time.Duration,
 	return found.Hosts, err
 }
 
-// maxChoices limits how often updates from the brokers can make a login choose a new identity.
+// maxChoices limits the retries in attempt.confirmed, which starts again each time the brokers report a change.
 const maxChoices = 16
 
 // confirmed picks a login identity with choose(), and checks it with the brokers. If they report a change to the grant,
@@ -193,8 +194,10 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 	return true, a.Grants.Remove(grant.Stem)
 }
 
-// takeHostNews asks the brokers for changes to the host and the policy, for a login that uses no grant. Without the
-// user's key, brokers only answer questions about a grant, so this works only if some saved grant covers the host.
+// takeHostNews asks the brokers whether the host or the policy has changed, for a login that uses no grant.
+//
+// The query is not signed with the user's key, and brokers answer such a query only if it names a grant. So it names
+// any saved grant for this host, and does nothing if there is none.
 func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 	saved, _ := a.Grants.Saved() // on error, continue with the saved host
 	at := slices.IndexFunc(saved,
@@ -206,7 +209,8 @@ func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 	return answered && news.Phase != "" && (a.takePolicy(ctx, news) || a.takeHost(ctx, news))
 }
 
-// takePolicy fetches the newer policy revision, if there is one. It may have a new CA, or no longer allow the grant.
+// takePolicy updates the local policy if the brokers report a newer revision. That matters for a login, because the
+// revision may change the certificate authority or no longer allow the grant.
 func (a *attempt) takePolicy(ctx context.Context, news api.Login) (changed bool) {
 	before := a.Chain().Ref()
 	if news.Policy.Revision <= before.Revision {
@@ -238,14 +242,16 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 	host, is := enrolled[name]
 	if !is {
 		a.warn("%s is no longer enrolled", name)
-		known, _ := a.KnownHosts(string(name)) // a host stays known unless an operator signed its removal
+		// Keep using the saved copy of the host. That copy is deleted only if an operator signed the host's removal.
+		known, _ := a.KnownHosts(string(name))
 		host = known[name]
 	}
 	return host.Enrolment.Token.Hash() != token || !slices.Equal(host.Keys, a.host.Keys)
 }
 
-// A login that already has a certificate waits at most newsTimeout for the brokers. If the wait exceeds slowNews, it
-// creates slowFile, and logins in the next minute skip the brokers.
+// A login that already has a certificate still asks the brokers for changes, but waits at most newsTimeout. If they
+// take longer than slowNews, the login creates the marker file slowFile. Logins in the next minute see the marker and
+// skip the brokers.
 const (
 	newsTimeout = 1500 * time.Millisecond // long enough to try a second broker, which the client does after 1 s
 	slowNews    = 500 * time.Millisecond

@@ -83,7 +83,8 @@ func FindGrant(ctx context.Context, c *cli.Connection, id string) (client.Reques
 	return r, err
 }
 
-// whyNoGrant explains a missing grant from its request, which may be pending or denied.
+// whyNoGrant improves a "no such grant" error. It looks up the request with the same ID, and says if that is still
+// pending or was refused.
 func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error) error {
 	r, err := c.Find(ctx, id)
 	if err != nil || r.Grant != nil {

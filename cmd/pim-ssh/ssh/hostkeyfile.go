@@ -13,9 +13,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// ssh before OpenSSH 8.5 lacks KnownHostsCommand, and Git's ssh on Windows does not run it. For those versions, each
-// login writes the host's keys to a known_hosts file instead. pim-ssh access ssh also uses such a file when it logs in
-// with a grant.
+// This file passes a host's public keys to ssh, normally through ssh's KnownHostsCommand option. That option does not
+// work before OpenSSH 8.5, or with Git's ssh on Windows, so there each login writes a known_hosts file instead. A file
+// is faster, so pim-ssh access ssh also uses one when it logs in with a grant.
 
 // hasKnownHostsCommand reports whether the ssh in PATH supports KnownHostsCommand. It is always false on Windows, where
 // several ssh programs share one ssh_config.
@@ -62,9 +62,9 @@ func (l logins) knownHostsOption(ctx context.Context, host client.Host, wantsCom
 	return "GlobalKnownHostsFile " + file, err
 }
 
-// quickKnownHostsCommand returns a KnownHostsCommand in which a shell prints the host keys that pim-ssh match has
-// already verified. That avoids starting pim-ssh twice more for each login. pim-ssh runs only if the server offers a
-// different key.
+// quickKnownHostsCommand returns a KnownHostsCommand option with a small shell script that prints the host's already
+// verified keys. ssh runs that command twice per login, and a shell starts faster than pim-ssh. The script falls back
+// to pim-ssh known-hosts only if the server offers some other key.
 func quickKnownHostsCommand(program string, host client.Host) string {
 	expected := noKeyYet
 	answer := ""

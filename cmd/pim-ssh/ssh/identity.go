@@ -31,8 +31,8 @@ type identity struct {
 
 const identitiesOnly = "IdentitiesOnly yes"
 
-// options returns ssh options that offer the certificates of the grant and the fallback grant first, and no other key
-// from the ssh-agent.
+// options returns the ssh options for logging in with the grant's certificate, and then with the second grant in
+// id.spare, if any. They also stop ssh from trying unrelated keys in the ssh-agent.
 func (id identity) options() []string {
 	if id.key == "" {
 		return nil
@@ -46,14 +46,17 @@ func (id identity) options() []string {
 
 func (id identity) files() []string {
 	certificate := quotePath(id.key + keys.CertificateSuffix)
-	if id.inAgent { // Avoid CertificateFile, which would make ssh look for the private key in a file first.
+	// The private key is only in the ssh-agent, so name the certificate as the IdentityFile. With CertificateFile, ssh
+	// would first look for the private key on disk.
+	if id.inAgent {
 		return []string{"IdentityFile " + certificate}
 	}
 	return []string{"IdentityFile " + quotePath(id.key), "CertificateFile " + certificate}
 }
 
-// withSpare adds a fallback: the oldest other grant for the account that has a local certificate. A host that has lost
-// contact with the brokers only knows older grants. Only one is added, because sshd may allow just two attempts.
+// withSpare adds a second grant for ssh to try if the host refuses the first. A host that has lost contact with the
+// brokers does not know recent grants, so it picks the oldest one that has a certificate on this computer. It adds only
+// one, because sshd may allow just two attempts.
 func (id identity) withSpare(c *cli.Connection, saved []client.Request, host client.Host) identity {
 	now := c.Clock()
 	for _, r := range saved {
@@ -116,8 +119,8 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	if err != nil {
 		return identity{}, err
 	}
-	// Ansible starts many logins at once. The lock lets one of them fetch the certificate for all; otherwise each would
-	// sign a request for its own key.
+	// Take a lock, because tools like Ansible start many logins at once. The first login fetches the certificate, and
+	// the others reuse it. Otherwise each would create a key and ask for a separate certificate.
 	unlock := lockDir(dir)
 	defer unlock()
 
@@ -125,7 +128,7 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	if err != nil {
 		return identity{}, err
 	}
-	saved, _ := c.Grants.Saved() // on error, log in without a spare grant
+	saved, _ := c.Grants.Saved() // on error, ssh just has no second grant to fall back on
 	if id, err := identityOf(c, *r.Grant, account); err == nil {
 		return id.withSpare(c, saved, host), nil
 	}
@@ -141,7 +144,8 @@ func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account
 	if certificate, path := c.Grants.CertificateInFile(grant); certificate != nil {
 		return identity{account: account, grant: &grant, key: path}, nil
 	}
-	certificate, _ := c.Grants.Certificate(grant) // the certificate may be in a forwarded ssh-agent
+	// No file has the certificate, so also look in the ssh-agent, which may be forwarded from another computer.
+	certificate, _ := c.Grants.Certificate(grant)
 	path, err := c.Grants.KeyPath(grant.Stem)
 	if err != nil {
 		return identity{}, err
@@ -153,8 +157,9 @@ func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account
 		cli.WriteFile(path+keys.CertificateSuffix, ssh.MarshalAuthorizedKey(certificate), 0o600)
 }
 
-// outdatedIdentity returns an error that says why a new certificate is needed. It also returns id if the old
-// certificate still allows the login, and only lacks permissions that were added to the role later.
+// outdatedIdentity handles a grant whose certificate is missing or out of date. It always returns an error that says
+// what is wrong. If the old certificate still works, and only lacks permissions that the role gained later, it returns
+// id along with the error.
 func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 	certificate, err := keys.ReadCertificate(id.key)
 	if err != nil {
@@ -168,9 +173,10 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 		"now permits", short)
 }
 
-// chooseGrant finds the active grant that lets the user log in to the host. Having no such grant is an error, except
-// for the user's personal account, where the result is just nil. An SSO user who could request a role for their
-// personal account still gets the error.
+// chooseGrant finds the active grant that lets the user log in to an account on the host, and fails if there is none.
+//
+// The user's personal account may work without a grant, so for that account it returns nil instead of failing. This
+// exception does not apply to an SSO user who could request a role for that account.
 func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	account statement.Account) (*client.Request, statement.Account, error) {
 	own := c.OwnAccount()
@@ -227,8 +233,11 @@ func covers(g broker.Grant, host client.Host) bool {
 	return broker.Selects(g, host.Token.Name, host.Token.Labels)
 }
 
-// checkOpens returns the reason why a host would refuse a grant, now or once it starts. It skips two checks that this
-// computer could get wrong: whether the grant is dated in the future, and whether the policy has expired.
+// checkOpens predicts whether a host will accept a grant, and returns the reason if not. For a scheduled grant, it
+// checks the start time.
+//
+// Unlike the host, it does not check whether the policy has expired or the grant was signed in the future. This
+// computer could get those two checks wrong.
 func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error {
 	h := broker.Host{Name: host.Token.Name, Labels: host.Token.Labels, Admitted: host.Token.AdmittedAt()}
 	grant.Expires = broker.Never
@@ -247,8 +256,9 @@ func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[stateme
 	}
 }
 
-// onlyAccount picks the account when the user named none. It picks the user's personal account if the grants include
-// that account, or give no account at all. Otherwise the grants must give exactly one account.
+// onlyAccount picks the account to log in to if the user typed only a host. It prefers the user's personal account,
+// unless the grants allow logins only to other accounts. If there is one such account it picks that, and if there are
+// several it fails.
 func onlyAccount(here []client.Request, own statement.Account, host statement.HostName) (statement.Account, error) {
 	var opened []statement.Account
 	for _, r := range here {

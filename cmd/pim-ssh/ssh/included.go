@@ -27,8 +27,9 @@ func includedPath(env *cli.Env) (string, error) {
 	return filepath.Join(state, "ssh_config"), nil
 }
 
-// If the generated ssh_config is lost or damaged, ssh would treat an enrolled host like any other. So ssh also includes
-// a .spare file with the same settings. The spare applies only while the generated file differs from its .copy file.
+// Setup writes two backups next to the generated ssh_config, because without that file ssh would treat an enrolled host
+// like any other. The .copy file is an exact copy, for detecting loss or damage. The .spare file has the same settings,
+// and ssh applies them only if the generated file no longer equals the copy.
 const (
 	spareSuffix = ".spare"
 	copySuffix  = ".copy"
@@ -54,8 +55,8 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		return "", err
 	}
 
-	// ssh includes the files in logins.dir, so remove the directory in case one is damaged. The next login recreates it
-	// with private permissions.
+	// Delete the directory of per-login ssh_config files, so that running setup gets rid of any damaged file there. The
+	// next login recreates the directory with private permissions.
 	if err := cmp.Or(makePrivate(env, filepath.Dir(path)), os.RemoveAll(logins.dir)); err != nil {
 		return "", err
 	}
@@ -90,7 +91,8 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh rejected the generated configuration: %v", err)
 	}
 
-	// Write no spare file, because its cmp command does not work on Windows or with a quote in the path.
+	// Skip the .spare and .copy backups on Windows, or if the path contains a quote. They rely on the cmp command
+	// below, which would not work in those cases.
 	if env.Windows || strings.Contains(path, "'") {
 		return path, nil
 	}
@@ -125,14 +127,16 @@ func programPath() (string, error) {
 	return self, nil
 }
 
-// matchCriteria returns the criteria of the Match line that runs pim-ssh match. They list the hosts, so that ssh to any
-// other host starts neither a shell nor this program. ssh passes the account and host to the shell, and they may come
-// from an untrusted URL (CVE-2023-51385), so accounts with shell metacharacters are excluded.
+// matchCriteria returns the conditions of the ssh_config Match line that runs pim-ssh match. They start with a list of
+// our hosts, so that ssh runs nothing for other hosts.
+//
+// They also exclude account names with shell metacharacters. ssh pastes the account and host into a shell command, and
+// both may come from an untrusted URL (CVE-2023-51385).
 func matchCriteria(program string, windows bool, addresses []string) (string, error) {
 	command := "test -x '" + program + "' && exec '" + program + "'"
 	special := "'"
 	err := checkPaths(special, program)
-	if windows { // on Windows, ssh runs the command with either cmd.exe or sh
+	if windows { // On Windows the command must work in both cmd.exe and sh, because different ssh programs use different shells.
 		command, err = windowsCommand(program)
 		special += cmdSpecial
 	}
@@ -144,8 +148,9 @@ func matchCriteria(program string, windows bool, addresses []string) (string, er
 		command), err
 }
 
-// hostList returns an ssh_config pattern list that matches the given patterns, and the addresses on any port. It
-// matches other hosts too only if it had to be shortened to maxPatterns.
+// hostList returns the comma-separated host patterns for an ssh_config Match line. The list has the given patterns, and
+// the given addresses without their ports. A list of more than maxPatterns is shortened with wildcards, and may then
+// match other hosts too.
 func hostList(addresses []string, patterns ...string) string {
 	for _, address := range addresses {
 		host, _ := hostaddr.Split(address)
@@ -177,8 +182,9 @@ func hostList(addresses []string, patterns ...string) string {
 // to any host.
 const maxPatterns = 4000
 
-// shorten reduces sorted patterns to at most maxPatterns, by cutting them to the longest prefixes that fit and adding a
-// wildcard. If an unrelated host matches a prefix, pim-ssh match runs and exits with 1.
+// shorten reduces a sorted list to at most maxPatterns by merging names with a common prefix: web101 and web102 may
+// become web10*. It keeps the prefixes as long as possible. A wildcard that also matches an unrelated host is harmless,
+// because pim-ssh match then tells ssh that the host is not ours.
 func shorten(patterns []string) []string {
 	if len(patterns) <= maxPatterns {
 		return patterns
@@ -210,8 +216,8 @@ func shorten(patterns []string) []string {
 	return prefixes
 }
 
-// UpdateHostList adds newly learnt hosts to the included file. It sets the file's modification time to that of the
-// saved hosts, so a few stat calls are enough to see that nothing has changed.
+// UpdateHostList adds newly fetched hosts to the generated ssh_config. It then gives that file the same modification
+// time as the local host store. Later calls compare the two times, and skip the work if they are equal.
 func UpdateHostList(env *cli.Env) {
 	path, err := includedPath(env)
 	if err != nil {
@@ -233,8 +239,8 @@ func UpdateHostList(env *cli.Env) {
 	}
 }
 
-// WarnIfMoved warns if the included file has moved since setup. ssh would still look for each login's options in the
-// old place, and perhaps for this program too.
+// WarnIfMoved warns if the generated ssh_config is no longer where setup wrote it. The file contains absolute paths, so
+// ssh would look in the old place for the per-login files, and perhaps for this program too.
 func WarnIfMoved(env *cli.Env) {
 	path, _ := includedPath(env)     // "" if there is no home directory
 	included, _ := os.ReadFile(path) // the file does not exist before setup
@@ -250,8 +256,9 @@ func WarnIfMoved(env *cli.Env) {
 	}
 }
 
-// replaceHostList adds names to the host list in an included file. Only setup removes hosts, because damage to the
-// saved hosts must not turn off host key checking.
+// replaceHostList adds names to the host list in a generated ssh_config. It never removes a name; only setup does that.
+// Otherwise a damaged local host store would drop hosts from the list, and ssh would stop checking their keys against
+// ours.
 func replaceHostList(path string, names []string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -282,7 +289,8 @@ func listedHosts(path string) []string {
 	return slices.DeleteFunc(strings.Split(list, ","), func(pattern string) bool { return strings.HasPrefix(pattern, "!") })
 }
 
-// isLost reports whether the included file lists a host that the saved hosts no longer have.
+// isLost reports whether a host has gone missing from the local host store, although the generated ssh_config still
+// lists it.
 func isLost(env *cli.Env, address string) bool {
 	_, host := hostaddr.Spellings(address)
 	matches := func(pattern string) bool {

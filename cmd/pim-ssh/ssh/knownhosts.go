@@ -28,7 +28,8 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh known-hosts db1",
 		Args:    cli.OneArg("HOST", "pim-ssh known-hosts db1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// ssh refuses the host if this command fails, so errors are ignored for hosts that are not enrolled.
+			// Return an error only for an enrolled host. ssh aborts the login if this command fails, and we must not
+			// break logins to other hosts.
 			if err := printKnownHosts(cmd.Context(), env, args[0], withoutCertificate(offered)); err != nil && isOurs(env, args[0]) {
 				return err
 			}
@@ -81,8 +82,9 @@ func knownHostsLines(hosts map[statement.HostName]client.Host, asked string) (li
 	return lines
 }
 
-// refusesUnknownKeys is false if the user's own StrictHostKeyChecking, which overrides ours, accepts a key without
-// asking. Then only a failure of KnownHostsCommand stops ssh.
+// refusesUnknownKeys reports whether ssh would reject an unknown host key, or ask the user about it. It may do neither,
+// because the user's StrictHostKeyChecking setting overrides ours. The only way to stop the login then is to make
+// KnownHostsCommand fail.
 func (p sshProcess) refusesUnknownKeys(ctx context.Context) bool {
 	settings, _ := askSSH(ctx, p.args...) // on error, assume that ssh accepts unknown keys
 	return slices.Contains([]string{"true", "ask"}, settings.first("stricthostkeychecking"))

@@ -20,12 +20,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// logins is a directory of short-lived files, mainly one ssh_config fragment for each destination. A Match exec command
-// can only succeed or fail, but ssh reads the Include below it after the command has run. So pim-ssh match passes
-// options to ssh by writing a file here.
+// logins is the directory through which pim-ssh match passes options to ssh. ssh runs pim-ssh match from a "Match exec"
+// line, and sees only its exit code. So the command writes a short-lived ssh_config file here for each destination, and
+// an Include below the Match line then reads it.
 //
-// The runtime directory is not used because it may be in /tmp, and ssh refuses every connection if an included file
-// belongs to another user.
+// The directory is in the state directory, because the runtime directory may be in the shared /tmp. ssh refuses every
+// connection if an included file belongs to another user.
 type logins struct {
 	dir string
 	env *cli.Env
@@ -36,7 +36,8 @@ func loginsOf(env *cli.Env) (logins, error) {
 	return logins{filepath.Join(state, "logins"), env}, err
 }
 
-// Each login removes the files that are older than loginFileLife, because every ssh to an enrolled host reads them all.
+// loginFileLife is how long files stay in the logins directory. It is short because ssh reads all the per-login
+// ssh_config files on every connection to an enrolled host.
 const loginFileLife = time.Minute
 
 var (
@@ -67,7 +68,9 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 		if err != nil {
 			return err
 		}
-		if !l.env.Windows { // on Windows, any user can create C:\etc
+		// Keep ssh's default system-wide file in the list. Leave it out on Windows, where any user could create C:\etc
+		// and put keys there.
+		if !l.env.Windows {
 			file += " /etc/ssh/ssh_known_hosts"
 		}
 		options = append(options, "GlobalKnownHostsFile "+file)
@@ -83,14 +86,14 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 	}
 
 	address, port := cli.HostAddress(host)
-	// Once HostName is set, ssh also applies the options file of any earlier login to that address. So update that file
-	// too.
+	// The HostName option below replaces the host's name with its address. If the user recently logged in by that
+	// address, ssh will then also apply the file from that login, so update that file too.
 	dialled := destination{d.account, address, cmp.Or(port, d.port)}
 	if err := l.separatePorts(dialled); err != nil {
 		return err
 	}
 	if path := l.configOf(dialled); path != l.configOf(d) && exists(path) &&
-		host.Token.Pool == "" { // a pool host may have the same address as another host
+		host.Token.Pool == "" { // skip pool hosts: another host may have the same address, and the file could be for that host
 		err = l.writeConfig(dialled, options)
 	}
 
@@ -124,14 +127,15 @@ func (l logins) writeConfig(d destination, options []string) error {
 // portCriterion returns a Match criterion for a port. It needs a shell, because Match cannot compare ports itself.
 func portCriterion(port string) string { return ` exec "test %p = ` + port + `"` }
 
-// portsMarkOf is a file that exists while an address is in use with a port other than the default.
+// portsMarkOf returns the path of a marker file. The file exists if there was a recent login to this account and
+// address on a non-default port.
 func (l logins) portsMarkOf(d destination) string {
 	return l.configOf(destination{d.account, d.host, defaultPort}) + ".ports"
 }
 
-// separatePorts keeps a login on another port from using the options file of the default port, since several hosts may
-// share an address. It adds a port check to that file. The check is added only when needed, because it starts a shell.
-// The caller holds the lock.
+// separatePorts handles hosts that share an address and differ only by port. The per-login ssh_config file for port 22
+// normally matches any port, because checking the port makes ssh start a shell. When a login uses another port,
+// separatePorts adds the port check to that file. The caller must hold the lock.
 func (l logins) separatePorts(d destination) error {
 	if d.port == defaultPort || l.env.Windows {
 		return nil
@@ -202,8 +206,8 @@ func (l logins) note(name string) error {
 	return cli.WriteFile(filepath.Join(l.dir, name), nil, 0o600)
 }
 
-// notePrepared records that an ssh process has its options, and that the user has seen any errors. Call it after write,
-// which creates the directory.
+// notePrepared records that pim-ssh match has already run for this ssh process, so that a second run does not repeat
+// its work and error messages. Call it after write, which creates the directory.
 func (l logins) notePrepared(pid int, account statement.Account) error {
 	return os.WriteFile(filepath.Join(l.dir, keys.LoginName(account, strconv.Itoa(pid))), nil, 0o600)
 }

@@ -86,9 +86,12 @@ func (d destination) hostName() statement.HostName {
 	return statement.HostName(strings.ToLower(strings.TrimSuffix(d.host, ".")))
 }
 
-// match succeeds for an enrolled host even without a grant, since a host in observe mode may allow the login. It also
-// succeeds after an error, because ssh takes any failure to mean "not enrolled", and may then accept an unknown host
-// key.
+// match prepares a login, and tells ssh whether the destination is an enrolled host: nil means yes, and cli.ErrNo means
+// no.
+//
+// It returns nil even if the user has no grant, because a host in observe mode may allow the login. It also returns nil
+// after printing any other error. ssh would take a failure to mean "not enrolled", and might then accept an unknown
+// host key.
 func match(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	if env.Getenv(askingSSH) != "" || d.check() != nil || (!isOurs(env, d.address()) && !isAdded(env, d)) {
 		return cli.ErrNo
@@ -123,7 +126,8 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 		if err := a.findHost(d); err != nil {
 			return err
 		}
-		id, _ := savedIdentity(a.Connection, a.host, d.account) // the first pass already showed any error
+		// Ignore the error, which the first run of pim-ssh match for this login has already shown.
+		id, _ := savedIdentity(a.Connection, a.host, d.account)
 		return a.logins.write(d, a.host, a.offer(id))
 	}
 
@@ -136,7 +140,8 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 	if errors.Is(err, cli.ErrNo) {
 		return err
 	}
-	if ctx.Err() == nil { // after Ctrl-C, ssh has ended and the shell shows its prompt
+	// Print nothing after Ctrl-C, because ssh has already exited and the text would land after the shell's prompt.
+	if ctx.Err() == nil {
 		env.ShowError(cli.Cause(err))
 	}
 

@@ -12,9 +12,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// learnNewHost asks the brokers about a host that is missing from the saved hosts, or that may have just enrolled: a
-// pool host, or one that this user added. If this fails, ssh must reject unknown keys for the name. Otherwise brokers
-// could get any key accepted by hiding the host.
+// learnNewHost fetches a host that this computer has not saved, but expects to be enrolled. That is a host in a pool, a
+// host that this user just added, or one whose saved copy was lost.
+//
+// If the brokers do not return the host, ssh must still reject unknown keys for it. Otherwise a dishonest broker could
+// hide the host, and ssh might accept an impostor's key.
 func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	name := d.hostName()
 	added, err := a.SavedLines(invite.Host)
@@ -72,7 +74,7 @@ func (a *attempt) recoverHost(ctx context.Context, address string) error {
 	}
 	hasAddress := func(host hoststore.Summary) bool { return slices.Contains(host.Names, hostaddr.Normalize(address)) }
 	if err == nil && !slices.ContainsFunc(a.SavedHosts(""), hasAddress) && !isLost(a.Env, address) {
-		return nil // an operator removed the host
+		return nil // the host was removed by an operator and not lost, so there is nothing to recover
 	}
 	enrolled, err := a.fetchHosts(ctx, brokerTimeout, address)
 	if err != nil || len(enrolled) > 0 {
@@ -97,11 +99,12 @@ func (d destination) savedAs(added cli.SavedLines) string {
 
 // knownNames returns the hosts for which ssh runs pim-ssh match.
 func knownNames(env *cli.Env, state string) []string {
-	added, _ := env.SavedLines(invite.Host) // the caller has already found the state directory
+	// This fails only without a state directory, and the caller has already found that directory.
+	added, _ := env.SavedLines(invite.Host)
 	return append(client.SeenHostNames(state), added.Names()...)
 }
 
-// namesChangedAt returns when knownNames may have changed last; zero before the first host.
+// namesChangedAt returns the last modification time of the files that knownNames reads, or zero if there are none yet.
 func namesChangedAt(env *cli.Env, state string) time.Time {
 	added, _ := env.SavedLines(invite.Host)
 	return slices.MaxFunc([]time.Time{client.HostsSeenAt(state), added.ChangedAt()}, time.Time.Compare)

@@ -72,8 +72,8 @@ func accountIn(args []string) string {
 	return ""
 }
 
-// logsIn reports whether ssh connects with these arguments. It reads options before and after the host, up to the
-// command.
+// logsIn reports whether an ssh command line really logs in, unlike ssh -G or ssh -O. It checks the options both before
+// and after the host name, and stops at the remote command.
 func logsIn(args []string) bool {
 	for hasHost := false; len(args) > 0 && args[0] != "--"; args = args[min(optionLength(args[0]), len(args)):] {
 		switch {

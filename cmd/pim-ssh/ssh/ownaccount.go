@@ -10,16 +10,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// A user may be able to log in to their personal account without a grant. So a grant only adds a certificate to the
-// keys that ssh offers anyway, and a user who is listed in the policy is never prompted for a reason or kept waiting.
+// This file handles logins to the user's personal account, which may work with their ordinary SSH keys and no grant. If
+// there is a grant, ssh offers its certificate in addition to those keys. If there is none, a user who is listed in the
+// policy just tries the login, without being asked to request a role or wait for approval.
 
 func isListed(c *cli.Connection) bool {
 	_, listed := c.Policy().People[c.Person()]
 	return listed
 }
 
-// ownIdentity looks for a grant for the user's personal account when there is no local certificate. It asks the brokers
-// only if the user is eligible for a role that gives this account.
+// ownIdentity asks the brokers for a grant to log in to the user's personal account. It is called if this computer has
+// no certificate for that account. It skips the brokers if none of the user's roles could give such a grant.
 func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (identity, error) {
 	none := identity{account: account}
 	if roleFor(a.Connection, a.host, account) == "" || !a.updateBriefly(ctx) {
@@ -34,8 +35,9 @@ func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (i
 // defaultIdentities are the key files in ~/.ssh that ssh tries if no IdentityFile is configured.
 var defaultIdentities = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk"}
 
-// offer returns the ssh options for an identity. For a personal account, the user's usual keys are offered after the
-// certificates, in case the host's agent is down.
+// offer returns the ssh options that say which keys to log in with. For the user's personal account, their ordinary SSH
+// keys follow the grant's certificate. Those keys may still work if pim-hostd is down and the host cannot check the
+// grant.
 func (a *attempt) offer(id identity) []string {
 	options := id.options()
 	if id.key == "" || !id.grant.OpensOwn(id.account) {
@@ -43,7 +45,7 @@ func (a *attempt) offer(id identity) []string {
 	}
 
 	options = slices.DeleteFunc(options, func(option string) bool { return option == identitiesOnly })
-	if id.inAgent { // ssh tries a CertificateFile before the keys in the ssh-agent
+	if id.inAgent { // Also name the certificate as a CertificateFile, so that ssh tries it before the other keys in the ssh-agent.
 		options = append(options, "CertificateFile "+quotePath(id.key+keys.CertificateSuffix))
 	}
 	for _, name := range defaultIdentities {

@@ -53,7 +53,8 @@ const preparedSSH = "PIM_SSH_PREPARED_SSH"
 
 func isAccessSSH(env *cli.Env, pid int) bool { return env.Getenv(preparedSSH) == strconv.Itoa(pid) }
 
-// askSSH returns the settings that ssh takes from a command line and its files, without those of pim-ssh match.
+// askSSH runs ssh -G, and returns the settings that ssh would use for the given arguments. pim-ssh match is disabled
+// for that run, so the options that it would add are left out.
 func askSSH(ctx context.Context, args ...string) (sshSettings, error) {
 	var complaint bytes.Buffer
 	ssh := exec.CommandContext(ctx, "ssh", append([]string{"-T", "-G"}, args...)...)

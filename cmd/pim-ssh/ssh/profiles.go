@@ -14,8 +14,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Each profile has its own included file, whose commands name the profile. So ssh runs pim-ssh match for every profile
-// that lists the host, and this file makes sure that at most one of them answers.
+// This file decides which profile handles a login, on a computer that has joined several deployments. Each profile has
+// its own generated ssh_config, so ssh runs pim-ssh match once for every profile that lists the host. At most one of
+// those runs may succeed.
 
 // profileFlag returns the --profile flag for commands in ssh's configuration. It returns "" for the default profile,
 // which matches what older releases wrote.
@@ -50,7 +51,8 @@ func otherDeployments(env *cli.Env) (others []*cli.Env) {
 		if path == own || path != filepath.Clean(file) || !exists(path) {
 			continue
 		}
-		// Skip copies of our own deployment, which machines that share a home directory may each have.
+		// Skip a state directory that belongs to our own deployment. Machines that share a home directory may each have
+		// their own state directory for it.
 		if theirs := deploymentOf(other); !theirs.IsZero() && theirs != deploymentOf(env) {
 			others = append(others, other)
 		}
@@ -68,8 +70,8 @@ func deploymentOf(env *cli.Env) statement.Hash {
 	return c.Chain().Deployment()
 }
 
-// Program returns the command to suggest for logging in to a host. It is plain "ssh" only if this computer has joined
-// no other deployment.
+// Program returns the command to suggest for logging in to a host. That is normally "ssh". If this computer has joined
+// several deployments, a host name could be ambiguous, so it is pim-ssh access ssh with the current profile.
 func Program(env *cli.Env) string {
 	others := otherDeployments(env)
 	if len(others) == 0 {
@@ -87,8 +89,9 @@ func Program(env *cli.Env) string {
 	return command
 }
 
-// stayInProfile returns the options that keep pim-ssh access ssh from using another deployment's connection to a host
-// of the same name. It also chooses this profile for jump hosts.
+// stayInProfile keeps pim-ssh access ssh within the current deployment. If another deployment has a host of the same
+// name, it returns an option that disables connection sharing, so that ssh cannot reuse a connection to the wrong host.
+// It also sets PIM_SSH_PROFILE, so that logins to jump hosts use this profile too.
 func stayInProfile(env *cli.Env, host statement.HostName) []string {
 	for _, other := range otherDeployments(env) {
 		os.Setenv(cli.ProfileVariable, env.ProfileName())
@@ -128,8 +131,8 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 
 	var candidates, chosen []string
 	for _, e := range append(others, env) {
-		// After one profile has matched, ssh runs pim-ssh match again with the host's address. Another deployment may
-		// use that address too, and must not match.
+		// Do not match if some profile has already handled this ssh process. That profile replaced the host's name with
+		// its address, and ssh now asks about the address, which another deployment may use too.
 		if l, _ := loginsOf(e); caller.args != nil && l.wasPrepared(caller.pid, d.account) {
 			return cli.ErrNo
 		}
@@ -161,7 +164,8 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 // isBackup reports whether a profile is only a copy of another's state directory.
 func isBackup(other, env *cli.Env) bool {
 	path, _ := includedPath(other)
-	included, _ := os.ReadFile(path) // the file contains the path at which setup wrote it
+	// A generated ssh_config contains its own path. In a copied directory, it still has the original's path.
+	included, _ := os.ReadFile(path)
 	return other != env && !strings.Contains(string(included), quotePath(path)) && deploymentOf(other) == deploymentOf(env)
 }
 
@@ -174,13 +178,17 @@ func mayHaveHost(env *cli.Env, d destination) bool {
 	if err != nil {
 		return true
 	}
-	known, _ := c.KnownHosts(d.address()) // a read error does not show that the host was removed
+	// Ignore a read error. The host then counts as ours, unless CheckNotRemoved below finds that it was removed.
+	known, _ := c.KnownHosts(d.address())
 	_, inPool := c.Policy().PoolOf(d.host)
 	return len(known) > 0 || inPool || c.CheckNotRemoved(d.address()) == nil
 }
 
-// claimConnection refuses a shared connection that another profile opened. Two profiles can have the same ControlPath
-// if it depends only on the host's name, as Ansible's does. The user's ControlPath overrides ours.
+// claimConnection fails if ssh would reuse a shared (ControlMaster) connection that another profile opened. For a new
+// connection, it records this profile as the owner.
+//
+// Two profiles get the same socket if ControlPath depends only on the host's name, as Ansible's does. We cannot choose
+// a different path, because the user's setting overrides ours.
 func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error {
 	settings, _ := askSSH(ctx, caller.args...) // empty if ssh's arguments are unknown
 	socket := settings.first("controlpath")
@@ -200,9 +208,11 @@ func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error
 	return nil
 }
 
-// stopSSH aborts the login by killing this process. ssh continues after any exit code, perhaps over a shared
-// connection, but gives up if Match exec dies of a signal. Windows has neither signals nor shared connections, so there
-// ssh is left with strict checking and no host key.
+// stopSSH makes ssh abort the login, by killing this process. ssh gives up only if its Match exec command dies of a
+// signal. After any normal exit it would continue, and might reuse a shared connection.
+//
+// Windows has neither signals nor shared connections. There, stopSSH removes the host's keys from ssh's options, so
+// that strict host key checking stops the login.
 func stopSSH(env *cli.Env, d destination) error {
 	if env.Windows {
 		forgetLogin(env, d)

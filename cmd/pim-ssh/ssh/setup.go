@@ -48,7 +48,8 @@ type setupJSON struct {
 // hosts, so that ssh knows them by name even without a grant or a broker.
 func Setup(ctx context.Context, env *cli.Env, agent bool) error { return setup(ctx, env, agent, true) }
 
-// SetupForJob is Setup for a job, which starts afresh each time and uses only the hosts that it requests.
+// SetupForJob is like Setup, but does not fetch all hosts. It is for CI jobs, which set up again on every run and use
+// only the hosts that they request.
 func SetupForJob(ctx context.Context, env *cli.Env) error { return setup(ctx, env, false, false) }
 
 func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
@@ -101,8 +102,9 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	return nil
 }
 
-// addInclude adds an Include line to the user's ssh_config, unless the user has written their own. A read-only
-// ssh_config is not an error if it already includes the file, directly or through formerIncludedPath.
+// addInclude makes the user's ssh_config include our generated file, unless the user has already written such an
+// Include. If ssh already reads the generated file, a failure to edit ssh_config is ignored. That lets a read-only
+// ssh_config work, even one that includes the path from release 0.2.0 (formerIncludedPath).
 func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	former, err := formerIncludedPath(env)
 	if err != nil {
@@ -138,7 +140,8 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	return nil
 }
 
-// shows reports whether the settings for probeHost come from the included file.
+// shows reports whether ssh has read the generated ssh_config at the given path. s must be the settings for probeHost,
+// for which that file sets IdentityFile to its own path.
 func (s sshSettings) shows(included string) bool {
 	return slices.Contains(s["identityfile"], filepath.ToSlash(included))
 }
@@ -152,8 +155,8 @@ func warnIfUnread(ctx context.Context, env *cli.Env, included string) {
 	}
 }
 
-// checkConfig returns the settings for probeHost from the user's ssh_config. It fails if ssh cannot read the file, and
-// warns if the file lets ssh accept any host key.
+// checkConfig tests the user's ssh_config by running ssh -G for a dummy host (probeHost), and returns the resulting
+// settings. It fails if ssh cannot read the file, and warns if the file lets ssh accept any host key.
 func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	if _, err := os.Lstat(configPath(env)); err != nil {
 		return nil, nil
@@ -236,7 +239,8 @@ func includeArgument(env *cli.Env, path string) string {
 	return quotePath(path)
 }
 
-// includeComment marks the lines that setup adds to ssh_config. Every release searches for it, so it must not change.
+// includeComment marks the lines that setup adds to the user's ssh_config. Do not change the text: older and newer
+// releases search for it to find those lines.
 const includeComment = "# pim-ssh setup: keep this last, so that it sees your own HostName and User."
 
 // includeLines matches the lines that setup added to the user's ssh_config.
@@ -245,7 +249,8 @@ var includeLines = text.LazyRegexp(`(?m)^` + regexp.QuoteMeta(includeComment) +
 
 var includedFile = text.LazyRegexp(`"[^"]*"|\S+`)
 
-// newBlock matches a text in which no setting comes before the next Host or Match.
+// newBlock matches ssh_config text that is empty or starts with a Host or Match line, ignoring blank lines and
+// comments.
 var newBlock = text.LazyRegexp(`(?i)^(\s|#.*(\n|$))*((host|match)[\s=]|$)`)
 
 // withLast removes the lines that an earlier setup added to an ssh_config, and appends the given lines.
@@ -272,8 +277,9 @@ func includedFiles(config string) []string {
 	return nil
 }
 
-// withInclude returns config with file added to the final Include, unless file is "", and with the dropped files
-// removed. It keeps files that other machines added, since ssh skips any that it cannot find.
+// withInclude updates our Include line at the end of an ssh_config. It adds file, unless that is "", and removes the
+// dropped files. Other files on the line stay, because they may belong to another machine that shares this ssh_config.
+// ssh ignores included files that do not exist.
 func withInclude(config, file string, dropped ...string) string {
 	files := slices.DeleteFunc(includedFiles(config),
 		func(other string) bool { return other != file && slices.Contains(dropped, other) })

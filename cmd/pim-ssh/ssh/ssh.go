@@ -82,8 +82,9 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 		options = a.withoutGrants(ctx)
 	}
 	options = append(options, stayInProfile(env, a.host.Token.Name)...)
-	// Use our KnownHostsCommand instead of a file if there is no grant, because nothing else would then notice new host
-	// keys. It is also needed to override the user's own KnownHostsCommand.
+	// Pass the host's keys through KnownHostsCommand instead of a known_hosts file in two cases. In a login without a
+	// grant, only that command would notice that the host has new keys. And if the user has their own
+	// KnownHostsCommand, ours must override it.
 	knownHosts, err := a.logins.knownHostsOption(ctx, a.host, id.grant == nil || entry.hasKnownHostsCommand)
 	if err != nil {
 		return err
@@ -104,7 +105,8 @@ func splitLogin(destination string) (account, host string) {
 	return destination[:max(at, 0)], destination[at+1:]
 }
 
-// mayLogIn is false for an account that no role gives on a known host, so that the login need not wait for brokers.
+// mayLogIn reports whether it is worth looking for a grant for this account. It returns false if the saved policy and
+// host show that no role gives access to the account, which saves a call to the brokers.
 func (a *attempt) mayLogIn(entry hostEntry, account statement.Account) bool {
 	_, err := a.offlineIdentity(entry, account)
 	return err == nil || a.host.Token.Name == "" || a.hasRole(account)
@@ -177,14 +179,16 @@ func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry 
 	if address != "" && address != asked {
 		entry.names = append(entry.names, address)
 	}
-	if entry.hostName != "" && entry.port == "" { // try HostName first, as plain ssh does, unless a port suggests a tunnel
+	// If ssh_config sets a HostName, look that up before the typed name, as plain ssh does. Keep the order if it also
+	// sets a port, because HostName may then be one end of a tunnel.
+	if entry.hostName != "" && entry.port == "" {
 		slices.Reverse(entry.names)
 	}
 	return entry
 }
 
-// account returns the User setting for this host. If that is just the default for all hosts, it returns "" so that the
-// grant decides.
+// account returns the User that ssh_config sets specifically for this host. It returns "" if the host only gets the
+// default User, so that the caller takes the account from the grant instead.
 func (e hostEntry) account(ctx context.Context, options []string) string {
 	if e.user == hostEntryOf(ctx, probeHost, options).user {
 		return ""

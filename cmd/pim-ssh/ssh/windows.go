@@ -14,8 +14,8 @@ import (
 // cmdSpecial lists the metacharacters of cmd.exe.
 const cmdSpecial = "&|<>^%() "
 
-// windowsCommand returns a program's path in a form that needs no quoting in cmd.exe or sh. Only double quotes work in
-// both shells, and ssh_config cannot nest them.
+// windowsCommand returns a program's path in a form that needs no quotes in cmd.exe or sh. The path cannot be quoted:
+// only double quotes work in both shells, and the whole command is already inside double quotes in ssh_config.
 func windowsCommand(program string) (string, error) {
 	const special = cmdSpecial + ",;='`${"
 	if strings.ContainsFunc(program, func(c rune) bool { return strings.ContainsRune(special, c) || c > unicode.MaxASCII }) {

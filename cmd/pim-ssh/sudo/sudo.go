@@ -114,8 +114,8 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 	return askUntilAllowed(ctx, env, question, time.After(life))
 }
 
-// hostRefusal converts the agent's refusal to an error. Agents of all releases send "pim-ssh: WHY; try: HINT".
-// Splitting it only affects how the error is laid out.
+// hostRefusal converts a refusal from pim-hostd into an error with a hint. Every release of pim-hostd uses the form
+// "pim-ssh: WHY; try: HINT". Text in any other form is shown whole, as an error without a hint.
 func hostRefusal(text string) error {
 	why, hint, _ := strings.Cut(strings.TrimPrefix(text, "pim-ssh: "), "; try: ")
 	return cli.Denied(hint, "%s", cmp.Or(why, "the agent on this host refused the command"))

@@ -11,10 +11,11 @@ import (
 // marksInARow is how many combining marks may follow one letter; more of them pile up over neighbouring lines.
 const marksInARow = 2
 
-// Escape returns text on one line in which every rune is visible and keeps its place. Control bytes, terminal
-// escapes, bidirectional overrides, zero-width and invisible runes, odd spaces, private and unassigned code points,
-// piled-up marks and invalid UTF-8 become \n, \x1b, \u202e …; a backslash becomes two, so that no text can pretend to
-// have been escaped. Escape never fails and never returns anything it would change again into something unsafe.
+// Escape makes any text safe to print on one line of a terminal. It replaces whatever could hide or move text with an
+// escape sequence such as \x1b or \u202e. That covers control characters (including newlines), bidirectional overrides,
+// invisible runes, unusual spaces, private and unassigned code points, long runs of combining marks, and invalid UTF-8.
+//
+// Backslashes are doubled, so that the input cannot imitate an escape sequence. Escaping the result again is safe.
 func Escape(text string) string {
 	var b strings.Builder
 	marks := marksInARow // escape a leading combining mark, which would attach to the preceding output

@@ -12,8 +12,9 @@ import (
 
 const (
 	maxPastedLine = 64 << 10
-	// pasteInterval is how often the terminal is read. A blocking read cannot be stopped, so it would take the answer to
-	// the next question, and poll does not work for /dev/tty on macOS.
+	// pasteInterval is the pause between non-blocking reads of the terminal. We cannot use a blocking read, because it
+	// cannot be cancelled and would swallow the answer to the next prompt. We cannot use poll(2) either, because it
+	// does not work for /dev/tty on macOS.
 	pasteInterval = 20 * time.Millisecond
 )
 

@@ -1,4 +1,5 @@
 package term
 
-// PastedLines returns a nil channel: a pending read of the console would take the answer to the next question.
+// PastedLines is not supported on Windows, and returns a nil channel. A console read that was left waiting would
+// swallow the answer to the next prompt.
 func (t *Terminal) PastedLines() (lines <-chan string, stop func()) { return nil, func() {} }

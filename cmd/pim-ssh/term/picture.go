@@ -23,8 +23,8 @@ func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	return writeTTY(b.String())
 }
 
-// paintRow draws two rows of modules as one line, with block characters for the light ones. If colour is enabled, it
-// forces white on black.
+// paintRow draws two rows of a QR code as one line of text, using block characters for the light squares. If colour is
+// enabled, it forces white on black.
 func (t *Terminal) paintRow(dark [][]bool, row int) string {
 	var b strings.Builder
 	for column := -quiet; column < len(dark)+quiet; column++ {

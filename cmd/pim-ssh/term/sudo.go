@@ -9,8 +9,8 @@ import (
 // sudoCommand matches "sudo" or "runs as", followed later by the start of a command's path.
 var sudoCommand = text.LazyRegexp(`\b(sudo|runs as)\b.*[ .]/`)
 
-// wrapSudo breaks a line into rows with wrap. If a path in a sudo command starts a row, it would look like a second
-// command, so the row above it ends with a backslash, as in a shell.
+// wrapSudo splits a line into rows with the wrap function. If it splits a sudo command just before a path argument, it
+// ends the previous row with a backslash, as in a shell. Otherwise the path would look like a second command.
 func wrapSudo(line string, columns int, wrap func(string, int) []string) []string {
 	rows := wrap(line, columns)
 	if len(rows) < 2 || !sudoCommand().MatchString(line) {

@@ -112,8 +112,8 @@ func (t *Terminal) Bytes(text []byte) {
 	}
 }
 
-// escapeMessage is Escape for messages and questions. On Windows they contain paths, so backslashes stay single there.
-// Cards and tables, which show what other users wrote, always use Escape.
+// escapeMessage escapes the text of messages and prompts. It is like Escape, but does not double backslashes on
+// Windows, so that file paths stay readable. Cards and tables show what other users wrote, so they always use Escape.
 func escapeMessage(text string) string {
 	if runtime.GOOS == "windows" {
 		return escapeKeepingBackslash(text)

@@ -4,7 +4,8 @@ package term
 
 import "golang.org/x/sys/unix"
 
-// DropTypeahead forgets the lines that were typed and not read, so that none of them answers the next question.
+// DropTypeahead discards unread terminal input, so that a line typed earlier is not taken as the answer to the next
+// prompt.
 func DropTypeahead() {
 	tty, err := unix.Open(ttyInput, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// DropTypeahead forgets what was typed and not read, so that none of it answers the next question.
+// DropTypeahead discards unread console input, so that text typed earlier is not taken as the answer to the next
+// prompt.
 func DropTypeahead() {
 	if tty, err := os.OpenFile(ttyInput, os.O_RDWR, 0); err == nil { // on error, the prompt will fail too
 		defer tty.Close()

@@ -17,9 +17,10 @@ const (
 	glue = "\x00"
 )
 
-// copyable matches text that users may copy, and that should stay on one line. After a lead-in such as "run " (the
-// first group), it matches a command up to the end of the clause. Elsewhere it matches only a command's name, or the
-// start of a public key.
+// copyable matches text that should not be wrapped, because users may copy it. Mainly that is a whole command, up to
+// the next comma, semicolon or full stop. The command must start the line or follow ": ", "run " or "then "; the first
+// group captures that prefix. It also matches a command name such as "pim-ssh host add" anywhere, and the start of a
+// public key.
 var copyable = text.LazyRegexp(`(^ *|: |\brun |\bthen )([A-Z_]+=\S+ )*` +
 	`(pim-\w+|ssh|ssh-\w+|sudo|systemctl|journalctl|chmod|chown|eval|export|gpasswd|grep|mkdir|mount|mv|rm|sed|visudo) ` +
 	`("[^"]*"|'[^']*'|; (pim-|systemctl)|[,;.]\S|[^,;.])*` +
@@ -61,9 +62,9 @@ func Wrap(safe string, columns int, indent string) string {
 	return strings.ReplaceAll(strings.Join(rows, "\n"), glue, " ")
 }
 
-// wrapMessage wraps a formatted message. A command may exceed the width only if the format string matches
-// announcesCommand. Otherwise another user's text could pose as a long command, and the terminal would continue it
-// without indentation.
+// wrapMessage wraps a formatted message. It leaves a command that is too long unbroken only if our own format string
+// shows that the message has a command. Otherwise another user could avoid wrapping by making their text look like a
+// command. The overflow would then start a row without indentation, and could pass for our output.
 func wrapMessage(format, line string, columns int) string {
 	if columns > 0 && announcesCommand().MatchString(format) && !strings.Contains(format, "%q") {
 		line = glueCommands(line, math.MaxInt)
@@ -71,7 +72,8 @@ func wrapMessage(format, line string, columns int) string {
 	return Wrap(line, columns, continuation)
 }
 
-// glueCommands makes the spaces non-breaking in each command that starts the line or fits the width.
+// glueCommands protects the commands in a line from being wrapped, by replacing their spaces with the glue character.
+// It skips a command that is too wide for the terminal, unless that command starts the line.
 func glueCommands(line string, columns int) string {
 	for _, match := range copyable().FindAllStringSubmatchIndex(line, -1) {
 		start := max(match[0], match[3])

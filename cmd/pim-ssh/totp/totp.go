@@ -146,8 +146,8 @@ func showSeed(c *cli.Connection, seed totp.Seed) error {
 	return err
 }
 
-// attempts is how often the first code may be typed. After that the clock of the phone or of this machine is probably
-// wrong.
+// attempts is how many tries the user gets to enter a correct code during enrolment. If all of them fail, the clock of
+// the phone or of this machine is probably wrong.
 const attempts = 3
 
 // askFirstCode prompts for a code from the newly set up app, and checks it locally before enrolment.

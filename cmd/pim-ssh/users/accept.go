@@ -29,7 +29,8 @@ type AcceptOptions struct {
 
 const defaultWait statement.Seconds = 60 * 60
 
-// answer is the user's side of an invitation. The exported fields are saved before the key is sent, and hold no secret.
+// answer holds the state of pim-ssh login CODE, with which a user accepts an invitation. The exported fields are saved
+// to disk before the user's public key is sent, so that the command can be resumed. They hold no secret.
 type answer struct {
 	Line    statement.Hash   `json:"line"` // identifies the join code without revealing it
 	User    statement.Person `json:"user"`
@@ -57,7 +58,9 @@ func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions
 
 	id := statement.Hash(line.Derive("the saved answer"))
 	isNew := a.Line != id
-	if isNew { // a user who replied in time may keep waiting after the join code expires
+	// Check the join code only on the first run. A user who sent their key in time can run the command again to keep
+	// waiting, even after the code has expired.
+	if isNew {
 		if err := line.Check(invite.User, env.Clock()); err != nil {
 			return err
 		}
@@ -133,7 +136,7 @@ func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent 
 	return l, mail.Reply != nil, err
 }
 
-// chooseKey finds or creates a key that meets the requirements in the steward's letter.
+// chooseKey finds or creates an SSH key of the kind that the steward's invitation asks for.
 func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 	l, _, err := a.read(ctx, "")
 	if err != nil {
@@ -149,7 +152,8 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 	if o.SecurityKey {
 		l.Factor = policy.SecurityKey
 	}
-	// A key that was removed from the policy may have been stolen, so the user must name it to use it again.
+	// taken reports whether a key must not be chosen. A key that was once removed from the policy may have been stolen,
+	// so it is reused only if the user names it with --key.
 	taken := func(key statement.Key) bool {
 		if owner, isListed := a.c.Policy().KeyOwner(key); isListed {
 			return owner != l.User || l.Purpose == lostComputer
@@ -204,8 +208,8 @@ func (a *answer) pinnedRevision() uint64 {
 	return a.c.Chain().RevisionOf(a.line.Pin)
 }
 
-// send puts the user's key into the mailbox, unless it is already there. A missing mailbox is not an error, because the
-// steward may already have fetched the key.
+// send uploads the user's public key to the invitation's mailbox on the broker, unless it is already there. It is not
+// an error if the mailbox is gone, because the steward may already have fetched the key.
 func (a *answer) send(ctx context.Context) error {
 	if a.line.Expires <= a.env.Clock() {
 		return nil
@@ -232,7 +236,8 @@ type acceptedJSON struct {
 func (a *answer) setUp(ctx context.Context) error {
 	env := a.env
 	settings, _ := env.ReadSettings() // a new user has no settings yet
-	// A user who only adds a security key keeps their current key as the default.
+	// Make the new key the default for signing, unless the user's current default key still works. It does, for
+	// example, if they only added a security key.
 	_, lost := env.Keys("").Find(ctx, settings.Key, a.c.Policy().People[a.User].Keys)
 	if settings.Person != a.User || lost != nil {
 		settings = cli.Settings{Person: a.User, Key: a.KeyName}
@@ -243,7 +248,8 @@ func (a *answer) setUp(ctx context.Context) error {
 	return Welcome(ctx, env, a.Key)
 }
 
-// Welcome configures ssh for a user who has just joined, and prints their first command. The key is only for --json.
+// Welcome configures ssh for a user who has just joined, and suggests a first command to run. The key argument is only
+// used in the JSON output.
 func Welcome(ctx context.Context, env *cli.Env, key statement.Key) error {
 	if !ssh.IsSetUp(env) {
 		if err := ssh.Setup(ctx, env.OnlyWarnings(), false); err != nil {
@@ -265,7 +271,8 @@ func Welcome(ctx context.Context, env *cli.Env, key statement.Key) error {
 	return nil
 }
 
-// forgetOtherSignIn ends an SSO session that would be used instead of the user's key in the policy.
+// forgetOtherSignIn deletes the saved SSO session if it is for another user, or for a key that the policy does not
+// list. Later commands would otherwise use that session instead of the newly added key.
 func (a *answer) forgetOtherSignIn() error {
 	if s := a.c.SignedIn(); s != nil && (s.Person != a.User || !s.Listed) {
 		return a.c.ForgetSignIn()

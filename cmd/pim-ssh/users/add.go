@@ -83,7 +83,8 @@ func Command(env *cli.Env) *cobra.Command {
 type addedJSON struct {
 	User statement.Person `json:"user"`
 	Key  statement.Key    `json:"key,omitzero"`
-	Next string           `json:"next,omitzero"` // the command for a user who was added by --keys
+	// The login command that the new user should run; set only if the steward gave their keys with --keys.
+	Next string `json:"next,omitzero"`
 	policycmd.Outcome
 }
 
@@ -148,8 +149,9 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	return printAdded(c, ch, added)
 }
 
-// prepare works out the change, and opens an invitation if the change needs a key and none is open. It checks first that
-// the change can be made, so that nobody answers an invitation in vain.
+// prepare turns the flags of user add into a policy change. If the user has to send a key, it also creates a join code,
+// unless there is a suitable one already. It validates the change first, so that nobody is invited who could not be
+// added.
 func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err error) {
 	c := inv.c
 	doc := inv.c.Policy()
@@ -229,7 +231,8 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	return ch, err
 }
 
-// checkChange tries the change with a made-up key.
+// checkChange tests that the change can be applied to the policy, without saving it. If a new user has not sent a key
+// yet, the test uses a random key.
 func checkChange(ctx context.Context, c *cli.Connection, flags policycmd.EditFlags, ch change) error {
 	if _, isListed := c.Policy().People[ch.user]; !isListed && len(ch.keys) == 0 {
 		_, key, err := client.NewKey(c.Random)
@@ -241,7 +244,8 @@ func checkChange(ctx context.Context, c *cli.Connection, flags policycmd.EditFla
 	return policycmd.CheckEditable(ctx, c, flags, ch.apply)
 }
 
-// offerApproval asks whether the initial root role should require approval, now that there is a second user to approve.
+// offerApproval asks whether the root role from pim-ssh init should require approval from now on. It is called when the
+// second user is added, because until then nobody could approve.
 func offerApproval(ctx context.Context, c *cli.Connection, user statement.Person, yes bool) (bool, error) {
 	card := term.Card{Title: fmt.Sprintf("With %s, there are two users, so %s can require approval", user, firstRole),
 		Fields: []term.Field{

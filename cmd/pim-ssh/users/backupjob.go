@@ -16,7 +16,8 @@ func addBackupJob(e *policyfile.Editor, doc *policy.Document) {
 	if len(doc.ActiveEligibilityOf(policy.BackupJob, policy.BackupJob)) == 0 {
 		e.Append(policy.BackupJob, "roles", policy.BackupJob, "active")
 	}
-	// Adding this alert rule also raises the policy to the version in which brokers recognise the backup job.
+	// Add the alert for overdue backups. This rule needs a newer version of the policy format, so it also raises the
+	// policy's version, which brokers need in order to recognise the backup job.
 	if _, exists := doc.Alerts[policy.BackupOverdue]; !exists {
 		e.Set("{severity: warning}", "alerts", string(policy.BackupOverdue))
 	}

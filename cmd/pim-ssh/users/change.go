@@ -18,24 +18,25 @@ const firstRole statement.RoleName = "root"
 type purpose string
 
 const (
-	newRights      purpose = "" // the user is new, or gets rights that need a security key
+	newRights      purpose = "" // the user is new and has no key, or needs a security key for the rights that they are getting
 	secondComputer purpose = "second-computer"
 	lostComputer   purpose = "lost-computer" // the new key replaces all of the user's other keys
 )
 
 // change is what user add does to the policy.
 type change struct {
-	user      statement.Person
-	account   statement.Account
-	keys      []policyfile.PublicKey // the keys to add
-	passkey   policyfile.PublicKey
-	like      statement.Person // an admin whose duties, groups and roles the user gets too
-	roles     []statement.RoleName
-	groups    []string
-	subjects  []string // ISSUER=SUBJECT
-	steward   bool
-	purpose   purpose
-	approvers []statement.Person // if not empty, firstRole will require approval from one of these users
+	user     statement.Person
+	account  statement.Account
+	keys     []policyfile.PublicKey // the keys to add
+	passkey  policyfile.PublicKey
+	like     statement.Person // an admin whose duties, groups and roles the user gets too
+	roles    []statement.RoleName
+	groups   []string
+	subjects []string // ISSUER=SUBJECT
+	steward  bool
+	purpose  purpose
+	// If not empty, the root role from pim-ssh init is changed to require approval from one of these users.
+	approvers []statement.Person
 }
 
 // apply makes the change in the policy, skipping any part that is already there.
@@ -86,7 +87,9 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 
 	if ch.steward {
 		e.Append(name, "stewards", "people")
-		if len(doc.Operators) > 0 { // an empty list means that users become operators through a role, never permanently
+		// Make the steward an operator too, unless the policy has no permanent operators. In such a policy, users
+		// request a role to become an operator.
+		if len(doc.Operators) > 0 {
 			e.Append(name, "operators")
 		}
 	}

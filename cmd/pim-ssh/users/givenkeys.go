@@ -11,7 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// readKeys takes the keys and the passkey that were given instead of an invitation.
+// readKeys adds the public keys from the --keys and --passkey flags to the change. With those flags, the steward
+// supplies a key directly instead of inviting the user to send one.
 func (ch *change) readKeys(ctx context.Context, c *cli.Connection, o addOptions) (err error) {
 	if named := c.SigningKey; named != "" && len(c.TakeOwnKey(ctx, []string{named})) > 0 {
 		c.Term.Warn("warning: --key names the key that you sign with, and %s is not yours; to add it, use --keys", named)
@@ -44,7 +45,7 @@ func (ch *change) readKeys(ctx context.Context, c *cli.Connection, o addOptions)
 }
 
 func remindToBlock(c *cli.Connection, user statement.Person) {
-	if user != c.Person() { // a blocked steward cannot propose the revision
+	if user != c.Person() { // Do not tell stewards to block themselves, because they could then no longer propose this change.
 		c.Term.Warn("this does not block the old keys; if nobody has yet, run this before you sign: pim-ssh block %s --why \"lost computer\"", user)
 	}
 }
@@ -60,8 +61,9 @@ func (ch change) checkFactor(doc *policy.Document, factor policy.FactorKind) err
 		"none of these keys is one", ch.user)
 }
 
-// loginCommand returns the pim-ssh login command for a user whose keys are in the current policy revision or a later
-// one. The command contains no secret.
+// loginCommand returns the "pim-ssh login HASH@ADDRESS" command for a user who was added without a join code. HASH
+// identifies the current policy revision, and the command also works if a later revision adds the user. Unlike a join
+// code, it is not secret.
 func loginCommand(ctx context.Context, c *cli.Connection) (string, error) {
 	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
 	return "pim-ssh login " + cli.ShellWord(c.Chain().Ref().Hash.String()+"@"+address), err

@@ -21,14 +21,16 @@ const lineLife = statement.Day
 
 // invitation is the steward's side of inviting a user. The exported fields are saved until the user is in the policy.
 type invitation struct {
-	Line     string            `json:"line"`     // the join code; "" if no invitation is open
-	Revision uint64            `json:"revision"` // the revision whose hash is in the join code
+	Line string `json:"line"` // the join code; "" if no invitation is open
+	// The policy revision that was current when the join code was created; the code contains its hash.
+	Revision uint64            `json:"revision"`
 	Factor   policy.FactorKind `json:"factor,omitzero"`
 	Purpose  purpose           `json:"purpose,omitzero"`
 	Proposed bool              `json:"proposed,omitzero"` // a revision that adds Key was sent to the brokers
-	Approval bool              `json:"approval,omitzero"` // the steward agreed that firstRole needs approval
-	// Key is the user's reply. It is fetched only once, so not even a broker can replace it if the join code leaks
-	// later.
+	// The steward chose to make the root role require approval (see offerApproval).
+	Approval bool `json:"approval,omitzero"`
+	// Key is the public key that the user sent. Once saved here, it is never fetched again. So if the join code leaks
+	// later, nobody can swap in another key, not even a broker.
 	Key statement.Key `json:"key,omitzero"`
 
 	c    *cli.Connection
@@ -62,8 +64,9 @@ func loadInvitation(ctx context.Context, c *cli.Connection, user statement.Perso
 	return inv, nil
 }
 
-// cancelIfRejected cancels the invitation if its key is blocked, or its revision was stopped, declined or replaced.
-// That may mean that an impostor sent the key, so it must not be proposed again.
+// cancelIfRejected cancels the invitation if the key that the user sent was rejected: either the key is blocked, or the
+// revision that would add it was stopped, declined or replaced. Such a key may have come from an impostor, so it must
+// not be proposed again.
 func (inv *invitation) cancelIfRejected(ctx context.Context) error {
 	c := inv.c
 	blocked, err := block.Keys(ctx, c)
@@ -91,8 +94,10 @@ func (inv *invitation) policyAtStart() *policy.Document {
 	return inv.c.Chain().Until(inv.Revision).Current()
 }
 
-// isOvertaken reports whether the user's keys have changed since the invitation began, unless the only change is that
-// the newest revision added inv.Key. Continuing could then bring back a key that the stewards have removed.
+// isOvertaken reports whether the invitation is out of date, because the user's keys in the policy have changed since
+// it was created. Resuming it could bring back a key that the stewards have removed.
+//
+// The invitation's own change, adding inv.Key, does not count as long as it is in the newest revision.
 func (inv *invitation) isOvertaken() bool {
 	chain := inv.c.Chain()
 	if chain.Place(statement.PolicyRef{Revision: inv.Revision, Hash: inv.line.Pin}) != policy.Known {
@@ -142,8 +147,8 @@ func (inv *invitation) forget() error {
 	return inv.file.remove()
 }
 
-// cancel invalidates the join code by deleting the saved invitation. Updating the letter only tells the user to stop
-// waiting.
+// cancel deletes the saved invitation, which is enough to make its join code useless. It also tries to mark the
+// invitation as cancelled on the broker, so that the invited user stops waiting.
 func (inv *invitation) cancel(ctx context.Context) error {
 	if inv.isOpen() {
 		_ = inv.putLetter(ctx, true) // the mailbox may have expired, or its broker may be gone
@@ -211,7 +216,8 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 	return poll(ctx, c.Env, func() (bool, error) { return inv.readReply(ctx) })
 }
 
-// readReply saves the user's key if it has arrived. The expiry is checked here, because a broker could ignore it.
+// readReply saves the user's public key if it has arrived at the broker. It checks that the join code has not expired,
+// because the broker cannot be trusted to check that.
 func (inv *invitation) readReply(ctx context.Context) (done bool, err error) {
 	const again = "repeat this command to get a new join code"
 	brokers, err := inv.c.API(ctx)

@@ -14,7 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// letter is what the steward leaves in the mailbox. The reply is the user's public key, as the policy writes it.
+// letter is the steward's message to the invited user, which is stored in a mailbox on a broker. The user replies with
+// their public key, in the format that the policy uses.
 type letter struct {
 	User      statement.Person  `json:"user"`
 	From      statement.Person  `json:"from"`

@@ -12,8 +12,9 @@ import (
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
 )
 
-// Recover is pim-ssh login --recovery-key. It joins using a signed policy file, and has the custodians replace the
-// user's keys with a key on this computer. Running it again does not sign a second revision.
+// Recover implements pim-ssh login --recovery-key, for a steward who has lost their keys. It joins the deployment from
+// a signed policy file. It then publishes a revision, signed with the custodians' break-glass keys, that replaces the
+// steward's keys with a key on this computer. Running it again does not sign a second revision.
 func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.Settings, flags cli.EditFlags) error {
 	c, err := env.Join(typed, signedPolicy)
 	if err != nil {

@@ -35,7 +35,9 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 	d := Description{User: user}
 	_, d.Listed = doc.People[user]
 	if d.Listed {
-		doc = doc.As(nil) // the viewer's own SSO session would hide the rights of their listed keys
+		// Ignore the current SSO session. If a user logs in with SSO alone, doc hides the rights that the policy gives
+		// them by name, and those must be shown here.
+		doc = doc.As(nil)
 	}
 
 	d.PersonEntry, _ = doc.Entry(user)
@@ -53,7 +55,9 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 				d.eligibility = append(d.eligibility, string(role)+strings.TrimPrefix(e.String(), string(e.Who)))
 			}
 		}
-		if doc.Decides(user, role, math.MaxInt32) { // includes fallback approvers
+		// Ask about a very old request, so that fallback approvers count too. They may approve only after a request has
+		// waited for a while.
+		if doc.Decides(user, role, math.MaxInt32) {
 			d.Approves = append(d.Approves, role)
 		}
 	}

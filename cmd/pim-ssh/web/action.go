@@ -106,7 +106,9 @@ func (s *server) post(ctx context.Context, w http.ResponseWriter, r *http.Reques
 
 	fields := r.PostForm
 	back := backTo(f, r.PostForm)
-	if fields.Has("refresh") { // a search within the form, which uses POST to keep TOTP codes out of URLs
+	// The user pressed the form's Find button, so just show the form again. That button posts the form, because a GET
+	// would put the TOTP code in the URL.
+	if fields.Has("refresh") {
 		redirect(w, back)
 		return
 	}
@@ -119,7 +121,8 @@ func (s *server) post(ctx context.Context, w http.ResponseWriter, r *http.Reques
 	}
 
 	settled := make(chan struct{})
-	// A terminal prompt cannot be cancelled, so it outlives this request.
+	// Run the action in the background. It may prompt in the terminal, and that prompt cannot be cancelled when this
+	// HTTP request ends.
 	go s.act(ctx, id, f, fields, sync.OnceFunc(func() { close(settled) }))
 	select {
 	case <-settled:
@@ -143,7 +146,8 @@ func backTo(f form, fields url.Values) string {
 	return f.view + "?" + kept.Encode()
 }
 
-// act runs an action on its own connection, as a command would. It calls settled before prompting, and when it ends.
+// act runs a form's action on a new broker connection, as a CLI command would. It calls the settled callback when there
+// is something to show in the browser: before it prompts the user, and when it finishes.
 func (s *server) act(ctx context.Context, id int, f form, fields url.Values, settled func()) {
 	defer settled()
 	s.keyboard.Lock()

@@ -74,8 +74,8 @@ func requestAdvice(c *cli.Connection, admins ...statement.Admin) string {
 	return " To become one, run pim-ssh request " + string(role) + ` --why "…".`
 }
 
-// completeLink returns the URL of the full page, which complete.js loads to replace a preview. It returns "" if query
-// already asks for the full page.
+// completeLink returns the URL of the full version of a slow page. The browser first gets a quick preview, and
+// complete.js then loads this URL to replace it. The result is "" if query already asks for the full version.
 func completeLink(path string, query url.Values) string {
 	if query.Has("complete") {
 		return ""
@@ -129,13 +129,15 @@ func (r auditLogRow) Status() requestview.Status {
 // ShownState returns the verification result to display for the row.
 func (r auditLogRow) ShownState() verdict.State { return audit.ShownState(r.Verdict) }
 
-// NeedsALook reports whether a host refused something, found changes left behind, or recorded less than it should.
+// NeedsALook reports whether the row deserves an auditor's attention: a host refused an action, the user left changes
+// on a host, or recordings or reports are incomplete.
 func (r auditLogRow) NeedsALook() bool {
 	return r.Refusals+r.Incomplete+r.SummedReports+len(r.Residue) > 0
 }
 
-// find answers a query. Verifying a month of a large fleet takes many seconds, so for a long log it first returns a
-// preview, and then reuses the verified list for a short time, as when the user turns its pages.
+// find returns the grants in the audit log that match a query. Verifying a long log takes many seconds, so for such a
+// log it first returns a quick preview, and the browser then asks for the verified list. That list is cached for a
+// short time, so that paging through it is fast.
 func (a *auditViews) find(ctx context.Context, c *cli.Connection, query url.Values) (grantList, error) {
 	list := grantList{Filter: grantFilterOf(query), ReadAt: c.Clock()}
 	s, err := list.Filter.open(ctx, c)

@@ -110,7 +110,7 @@ func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d 
 	}
 
 	if p.State == string(broker.PhaseReturned) || p.State == string(broker.PhaseRevoked) {
-		// Verify against the policy that was current when the grant ended.
+		// Mark the grant as ended, so that it is verified against the policy of that time instead of today's.
 		d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: p.EndedAt}
 	}
 	r, err := c.VerifyDossierContext(ctx, d)

@@ -17,22 +17,26 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// ticket is a path that redirects to the secret address. It works once, and only for the user's own account.
+// ticket is a one-time URL path that redirects the browser to the web UI's secret URL. It works only for connections
+// from the user's own local account.
 type ticket struct {
 	path, target string
 	isValid      atomic.Bool
 }
 
-// browserLink returns a URL that redirects to address without containing its secret, because every local account can
-// read the browser's arguments. On Linux it is a one-time ticket, since a browser in a snap or outside WSL cannot read
-// our files. Other systems cannot identify the connecting account, so there it is a private file. The caller must call
-// remove, even after an error.
+// browserLink returns the URL to start the browser with. It redirects to address, which is secret and must not be on
+// the browser's command line, where every local account could read it. The caller must call remove, even after an
+// error.
+//
+// On Linux the link is a one-time URL on this server, because a browser in a snap or outside WSL cannot read our files.
+// On other systems we could not tell which account opens such a URL, so the link is a private HTML file.
 func (s *server) browserLink(system, address string) (link string, remove func(), err error) {
 	if system == "linux" {
 		s.ticket.path = "/" + rand.Text()
 		s.ticket.target = address
 		s.ticket.isValid.Store(true)
-		time.AfterFunc(2*time.Minute, func() { s.ticket.isValid.Store(false) }) // expire the ticket in case no browser uses it
+		// Disable the one-time URL after two minutes, in case no browser opens it.
+		time.AfterFunc(2*time.Minute, func() { s.ticket.isValid.Store(false) })
 		return "http://" + s.at.String() + s.ticket.path, func() {}, nil
 	}
 
@@ -48,7 +52,8 @@ func (s *server) browserLink(system, address string) (link string, remove func()
 	return file.String(), func() { os.Remove(path) }, err
 }
 
-// useTicket reports whether the request may follow the ticket, which is then used up.
+// useTicket reports whether r is for the one-time URL from browserLink, and comes from the user's own local account. It
+// returns true at most once.
 func (s *server) useTicket(r *http.Request) bool {
 	if subtle.ConstantTimeCompare([]byte(r.URL.Path), []byte(s.ticket.path)) != 1 {
 		return false

@@ -34,7 +34,7 @@ type cached[T any] struct {
 
 const (
 	usablePeriods = 3               // a result older than this many periods is not shown
-	restFactor    = 5               // the period is at least this multiple of the read's duration
+	restFactor    = 5               // a read that took 1 s is repeated at most every 5 s
 	retryAfter    = 2 * time.Second // the delay before retrying a failed read
 )
 
@@ -71,11 +71,14 @@ func (k *cache[T]) peekUntil(ctx context.Context) (cached[T], bool) {
 // briefly is how long a page waits for slow data. Data that takes longer appears when the page next refreshes.
 const briefly = 100 * time.Millisecond
 
-// get waits for a recent result, and repeats its warnings on the caller's connection.
+// get returns the cached value, and waits for a refresh first if the value is too old. Any warnings from reading the
+// value are printed to c.
 func (k *cache[T]) get(ctx context.Context, c *cli.Connection) (none T, _ error) {
 	_, earlier := k.state()
 	r, isRecent := k.peek()
-	if !isRecent && earlier != nil { // the running read began before this call, so its result may be too old as well
+	// A refresh was already running before this call, so its result may be out of date too. Wait for it and check
+	// again, which starts another refresh if needed.
+	if !isRecent && earlier != nil {
 		k.wait(ctx)
 		r, isRecent = k.peek()
 	}

@@ -53,12 +53,12 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 	return waits || err != nil
 }
 
-// collectCertificate calls requests.CollectIfReady, unless that would need the user's signature. It reports whether a
-// certificate is still expected.
+// collectCertificate fetches the certificate for a request that has been granted. If the user would have to sign for a
+// new key first, it only warns. It returns true if the caller should try again later.
 func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request) (waits bool) {
 	private, _ := c.Grants.SavedKey(r.Dossier.Stem())
 	if private == nil || !requestview.IsOpen(r, c.Clock()) {
-		requests.CollectIfReady(ctx, c, r) // cleans up if the request has ended
+		requests.CollectIfReady(ctx, c, r) // deletes the saved key if the request or grant has ended
 		return false
 	}
 	if r.Grant == nil {

@@ -24,8 +24,8 @@ type keyboard struct {
 	hasStandingConsent bool         // the browser may deny requests and cancel the user's own access without another prompt
 }
 
-// newKeyboard returns a keyboard whose prompts stay open until ctx ends. A prompt that was abandoned earlier would
-// still swallow the next line of input.
+// newKeyboard returns a keyboard whose prompts use ctx, and so outlive the HTTP request that caused them. Giving up on
+// a prompt sooner would not stop its read of the terminal, which would swallow the user's next line of input.
 func newKeyboard(ctx context.Context, env *cli.Env) *keyboard {
 	return &keyboard{makeSession: func() error {
 		c, err := env.With(env.Term).Offline()
@@ -44,7 +44,7 @@ type connection struct {
 	terminal *term.Terminal
 	keyboard *keyboard
 	said     transcript
-	fleet    *cache[fleet] // if nil, the connection verifies the hosts itself
+	fleet    *cache[fleet] // the shared cache of verified hosts; if nil, this connection fetches and verifies the hosts itself
 
 	turn     chan struct{} // a semaphore that guards the fields below
 	c        *cli.Connection
@@ -105,8 +105,8 @@ func (l *connection) withFleet(ctx context.Context) context.Context {
 	})
 }
 
-// renew opens a new read session after a failure, and discards the failed connection. It does nothing while another
-// prompt is using the terminal.
+// renew authenticates to the brokers again after a failure, and discards the failed connection. Authenticating may
+// prompt for a passphrase, so renew does nothing while another prompt is using the terminal.
 func (l *connection) renew(ctx context.Context) error {
 	if l.renewing == nil {
 		if !l.failed || l.env.Now().Sub(l.renewed) < reopenAfter || !l.keyboard.TryLock() {

@@ -17,12 +17,14 @@ import (
 var standingConsentNote = term.Field{Label: "note", Tone: term.Waiting, Lines: []string{"After a yes, the browser can deny requests " +
 	"and cancel your own access without asking here again, until you stop pim-ssh web."}}
 
-// consentFor returns the function that gets the user's consent for an action. That function calls asking() before it
-// waits for the user. The caller must hold s.keyboard.
+// consentFor returns a function that asks the user to confirm an action, in the terminal or with a security key. The
+// "asking" callback runs just before the prompt. The caller must hold the s.keyboard lock.
 func (s *server) consentFor(id int, c *cli.Connection, onlyGivesUp bool, asking func()) cli.Consent {
 	return func(ctx context.Context, card term.Card, question string) error {
 		touch := onlySecurityKeys(c)
-		onlyGivesUp := onlyGivesUp && !touch // a security key needs a touch every time anyway
+		// For denials and cancellations, one confirmation normally covers later ones too. That does not work with a
+		// security key, which needs a touch for every signature.
+		onlyGivesUp := onlyGivesUp && !touch
 		isAllowed := onlyGivesUp && s.keyboard.hasStandingConsent
 		if onlyGivesUp && !isAllowed {
 			card = card.With([]term.Field{standingConsentNote})
@@ -98,7 +100,7 @@ func onlySecurityKeys(c *cli.Connection) bool {
 	}
 	listed := c.Policy().People[c.Person()].Keys
 	chosen := cli.Keep(listed, func(k statement.Key) bool { return k.Fingerprint() == c.Settings.Key })
-	if len(chosen) == 0 { // the settings name no fingerprint, so any listed key might sign
+	if len(chosen) == 0 { // The user's settings do not select a key by fingerprint, so check all of their keys in the policy.
 		chosen = listed
 	}
 	return len(chosen) > 0 && !slices.ContainsFunc(chosen, func(k statement.Key) bool { return !k.SecurityKey() })

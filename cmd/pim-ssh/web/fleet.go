@@ -66,8 +66,8 @@ func (f fleet) period() time.Duration {
 	return time.Minute
 }
 
-// readiness is the summary of the fleet for the overview and the tabs, which do not wait for a large fleet to be
-// verified.
+// readiness summarises the state of the hosts for the overview page and the counts on the tabs. It is cached
+// separately, so that those need not wait while a large fleet is verified.
 type readiness struct {
 	at         statement.Time
 	hosts      int

@@ -35,14 +35,16 @@ func (s *server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// isOwn reports whether a result of peerUID counts as the user's. Under WSL, the connections of the Windows browser are not
-// listed, or are relayed by root. An account that can start Windows programs there can become root with wsl.exe anyway.
+// isOwn reports whether a local connection from the given UID counts as coming from the user.
+//
+// Under WSL, connections from the Windows browser have no UID or root's UID, so both are accepted. Another WSL account
+// gains nothing from this: if it can start Windows programs, it can already become root with wsl.exe.
 func isOwn(env *cli.Env, uid string) bool {
 	isFromWindows := env.Getenv("WSL_DISTRO_NAME") != "" && (uid == "" || uid == "0")
 	return isFromWindows || uid == strconv.Itoa(env.UID)
 }
 
-// ownConnections closes the connections of other accounts before it reads from them.
+// ownConnections is a listener that drops connections from other local accounts, without reading from them.
 type ownConnections struct {
 	net.Listener
 	env *cli.Env

@@ -152,7 +152,8 @@ func decide(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	return next, nil
 }
 
-// hostWords returns the hosts or labels of a form: ticked, or typed with commas or blanks between them.
+// hostWords returns the host names or labels that the user chose in a form. They come from checkboxes, or from a text
+// field in which commas or spaces separate them.
 func hostWords(fields url.Values) []string {
 	return strings.Fields(strings.ReplaceAll(strings.Join(fields["hosts"], " "), ",", " "))
 }
@@ -181,8 +182,8 @@ func isDenial(fields url.Values) bool {
 	return statement.Verdict(fields.Get("verdict")) == statement.Deny
 }
 
-// endsOwnAccess reports whether the form withdraws a request or returns a grant. It need not check the owner, because
-// end refuses both for another user's request.
+// endsOwnAccess reports whether the form cancels the user's own request or grant. It is enough to check that the action
+// is "withdraw" or "return", because the form's handler refuses those actions on another user's request.
 func endsOwnAccess(fields url.Values) bool {
 	how := statement.How(fields.Get("how"))
 	return how == statement.Withdraw || how == statement.Return

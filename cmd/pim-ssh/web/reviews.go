@@ -35,10 +35,10 @@ func readReviews(ctx context.Context, c *cli.Connection, query url.Values) (cont
 	return content{layout.Counted("Reviews", len(items)), "reviews", list}, err
 }
 
-// reviewed is a grant, or a break-glass or console session, that is waiting for review.
+// reviewed is an item that the user is asked to review: a grant, a break-glass session or a console session.
 type reviewed struct {
 	card  term.Card
-	shown string // a hash of the host reports on the card; "" for a grant
+	shown string // a hash of the session's host reports, to detect a change between showing and signing; "" for a grant
 	sign  func(why string) error
 }
 

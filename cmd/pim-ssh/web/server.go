@@ -41,8 +41,8 @@ type server struct {
 	dropCaches []func()
 }
 
-// newServer creates the server. It opens the read session first, so that any prompt for a touch or passphrase comes
-// before the browser opens.
+// newServer creates the server. It authenticates to the brokers first, so that any prompt for a passphrase or security
+// key appears before the browser opens.
 func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret string) (*server, error) {
 	k := newKeyboard(ctx, env)
 	if err := k.makeSession(); err != nil {
@@ -54,7 +54,9 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 	}
 	defer c.Close()
 
-	statement.GrowCache(50_000) // the pages of a large fleet verify the same enrolments and reports
+	// Enlarge the cache of verified signatures. In a large fleet, each page would otherwise verify the same host
+	// enrolments and reports again.
+	statement.GrowCache(50_000)
 	s := &server{env: env, at: at, secret: secret, keyboard: k}
 	s.fleet = newCache(ctx, s, readFleet, fleet.period) // create the fleet cache first, because every other connection uses it
 	s.situation = newCache(ctx, s, readSituation, every[situation](5*time.Second))
@@ -103,14 +105,15 @@ func (s *server) routes(ctx context.Context) http.Handler {
 	return mux
 }
 
-// redirect sends a relative redirect. http.Redirect would make it absolute, using the path from which the secret was
-// stripped.
+// redirect redirects to a relative link. http.Redirect would not work: it builds an absolute path from the request's
+// path, which no longer has the secret prefix that every URL needs.
 func redirect(w http.ResponseWriter, link string) {
 	w.Header().Set("Location", link)
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-// showNotFound sends the 404 page. It sets Root because relative links would break under a nested path.
+// showNotFound sends the 404 page. It makes the page's links absolute, because the usual relative links would break if
+// the unknown path has several segments, as in a/b/c.
 func (s *server) showNotFound(w http.ResponseWriter, _ *http.Request) {
 	p := s.page("Page not found", "")
 	p.Root = "/" + s.secret + "/"

@@ -111,7 +111,8 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	s.write(w, status, p)
 }
 
-// commandElement matches the commands that a page tells the user to run. What users wrote is never in such an element.
+// commandElement matches a <code> element that contains a suggested pim-ssh command. Pages never put text from users in
+// such an element, so rewriting the matches cannot alter that text.
 var commandElement = text.LazyRegexp(`<code>pim-ssh [^<]*`)
 
 // write sends a page, after adding the current profile to the commands that it suggests.

@@ -38,7 +38,8 @@ func (tab *Tab) AccessibilityViolations() []string {
 	if err != nil {
 		tab.t.Fatal(err)
 	}
-	// The content policy does not apply to what the debugger evaluates, so it can stay on for the page.
+	// Load axe-core through the debugger, which bypasses the Content Security Policy. The page can then be tested with
+	// that policy enabled.
 	if !Eval[bool](tab, "!!window.axe?.run") {
 		run(tab, "loading axe-core", chromedp.Evaluate[bool](source+"\n;true"))
 	}

@@ -58,8 +58,9 @@ func (d *Draft) exemptionFor(host, account string, a allowance) *exemption {
 	return e
 }
 
-// reviewExemptions drops the exemptions of accounts that belong to users in the policy, because hosts do not allow
-// those. It adds notes about risky wildcards in the remaining exemptions.
+// reviewExemptions checks a host's exemptions, which are the sudo commands that work without a grant. It removes an
+// exemption if the policy lists its account as a user, because hosts do not let users be exempt. It adds notes about
+// risky wildcards in the remaining exemptions.
 func (d *Draft) reviewExemptions(host string) {
 	d.exempt[host] = slices.DeleteFunc(d.exempt[host], func(e *exemption) bool {
 		if d.inPolicy(e.account) {
@@ -76,8 +77,9 @@ func (d *Draft) reviewExemptions(host string) {
 	}
 }
 
-// mapOtherKeys handles the authorized keys that are not converted to a user's login. If a role gives access to the
-// account, keys with a forced command are exempted, and the draft notes that the other keys will stop working.
+// mapOtherKeys handles the authorized_keys lines that were not converted to a user's login. Such keys stop working if a
+// role covers their account, because the account then needs a grant. So it exempts keys that have a forced command from
+// that requirement, and adds a note for each of the others.
 func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 	for _, a := range host.Accounts {
 		for _, line := range a.Keys {

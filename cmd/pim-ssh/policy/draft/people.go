@@ -35,7 +35,7 @@ type Draft struct {
 	loginPeople  map[string]map[string][]string    // users who can log in, by host and shared account
 }
 
-// holder is a user's or service's account that has its own keys.
+// holder is a user or a service that owns SSH keys, together with its Unix account.
 type holder struct {
 	name    statement.Person
 	account string
@@ -55,7 +55,9 @@ func New(hosts []hostprivileges.Host, options Options) *Draft {
 	for _, host := range hosts {
 		d.judgeSudo(host)
 	}
-	hosts = d.withoutExpired(hosts) // This must follow judgeSudo, because sudo can still run commands as an expired account.
+	// Drop expired accounts only now. judgeSudo needs them, because "sudo -u ACCOUNT" still works for an expired
+	// account.
+	hosts = d.withoutExpired(hosts)
 	d.findSharedByKeys(hosts)
 	d.findHolders(hosts, false)
 	d.findTeams(hosts)
@@ -145,7 +147,8 @@ func placeOf(host string, line hostprivileges.Key) string {
 	return strings.TrimSpace(fmt.Sprintf("%s:%s %s", host, line.File, line.Comment))
 }
 
-// isAsForRoles reports whether an authorized_keys option can be dropped, because drafted roles forbid the same thing.
+// isAsForRoles reports whether an authorized_keys option, such as no-port-forwarding, forbids something that the
+// drafted roles forbid anyway. Dropping such an option gives the key no extra access.
 func isAsForRoles(option string) bool {
 	return slices.Contains([]string{"no-port-forwarding", "no-agent-forwarding", "no-x11-forwarding", "no-user-rc"},
 		strings.ToLower(option))

@@ -12,7 +12,7 @@ import (
 
 // role is a drafted role: privileges that the same users have on a set of hosts.
 type role struct {
-	name   string   // the preferred name, which may not be unique yet
+	name   string   // the name to give the role in the policy; several roles may still have the same name at this stage
 	gives  []string // the YAML lines that describe the privileges
 	people []string
 	group  string // the Unix group through which the users have the privileges, if any
@@ -35,8 +35,8 @@ func (d *Draft) addRole(host string, r role) {
 	d.roles[key].hosts = append(d.roles[key].hosts, host)
 }
 
-// addOwnRoles adds a separate role for each user, so that a user's identical rules on different hosts end up in one
-// role.
+// addOwnRoles splits r into one role per user, named sudo-USER. If a user has the same rules on several hosts, addRole
+// can then merge them into one role, no matter who else has those rules on each host.
 func (d *Draft) addOwnRoles(host string, r role) {
 	for _, person := range r.people {
 		r.name = "sudo-" + person

@@ -83,8 +83,9 @@ func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 	return teams
 }
 
-// findTeams creates a user for each unknown key in a team account. Otherwise the account would be treated as a service,
-// which needs no approval. It never merges two keys into one user, because each key may have access to different hosts.
+// findTeams looks at the accounts that a team shares, such as ubuntu, and creates a user for each key that has no owner
+// yet. Without these users, the draft would take the account for a service, and give it a role that needs no approval.
+// Each key becomes a separate user, because merging two keys could give each key access to the other's hosts.
 func (d *Draft) findTeams(hosts []hostprivileges.Host) {
 	teams := d.teamAccounts(hosts)
 	for _, host := range hosts {

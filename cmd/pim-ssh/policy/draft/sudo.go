@@ -40,7 +40,9 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 	named := map[int]bool{}
 	for _, a := range host.Accounts {
 		for i, rule := range host.Sudo {
-			rule.Elsewhere = false // include rules for other hosts, so that Judge can explain why they are left out
+			// Also consider sudoers rules that are limited to other hosts. judgeRule rejects them, with a reason for
+			// the draft's notes.
+			rule.Elsewhere = false
 			if rule.Names(a) != hostprivileges.Yes || (rule.Who == "ALL" && len(a.Keys) == 0) {
 				continue
 			}
@@ -230,8 +232,8 @@ func (d *Draft) personsRoles(host, account string, allowed []allowance) []role {
 	return roles
 }
 
-// sudoRules converts allowances to a role's sudo rules, sorted so that equal sets of rules compare equal. It adds notes
-// about allowances that a role cannot express.
+// sudoRules converts the commands that sudoers allows into a role's sudo rules. It sorts the rules, so that identical
+// roles can be recognised. It adds a note for each command that a role cannot express.
 func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
 	commands := map[string][]string{}
 	for _, a := range allowed {
@@ -255,8 +257,8 @@ func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
 	return rules
 }
 
-// isExact reports whether command matches the sudoers text that it was parsed from. It rejects `/bin/x y ""`, because
-// "" means "no arguments" only directly after the path.
+// isExact reports whether a parsed command means the same as its sudoers text. The caller strips a trailing "" before
+// parsing. That is right for `/bin/x ""`, where "" means "no arguments", but it changes the meaning of `/bin/x y ""`.
 func isExact(written string, command policy.Command) bool {
 	return written == string(command) || !strings.Contains(string(command), " ")
 }

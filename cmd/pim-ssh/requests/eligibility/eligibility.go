@@ -1,7 +1,8 @@
-// Package eligibility implements pim-ssh access eligibility, the periodic review of who stays eligible for a role.
+// Package eligibility implements pim-ssh access eligibility, in which reviewers periodically decide which users stay
+// eligible for a role.
 //
-// It verifies the signatures on reviewers' decisions, and shows everything else as the brokers report it. It never
-// changes anyone's access: a steward does that with pim-ssh policy prune.
+// It verifies the signatures on the reviewers' decisions. All other data comes from the brokers and is unverified. A
+// decision to remove a user changes no access by itself: a steward must apply it with pim-ssh policy prune.
 package eligibility
 
 import (
@@ -167,8 +168,8 @@ func OutcomeText(e alert.Eligibility) string {
 	}
 }
 
-// answerCommand returns a command that signs the given review outcome for the named users. With alert.Open, the command
-// instead accepts the recommendation for every user who is not yet reviewed.
+// answerCommand builds the keep, remove and accept subcommands. Keep and remove sign that decision for the named users.
+// Accept, for which answer is alert.Open, signs the recommended decision for every user who has not been reviewed yet.
 func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example string) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{Use: use, Short: short, Example: "  pim-ssh access eligibility " + example,
@@ -221,7 +222,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 	return cmd
 }
 
-// notReviewable explains why a reviewer cannot answer for a user.
+// notReviewable returns the error for trying to keep or remove a user who is not part of the role's review.
 func notReviewable(c *cli.Connection, role statement.RoleName, name string) error {
 	user := c.UserNamed(name)
 	groups := summary.EligibleGroups(c.Policy(), role, user, c.Clock())

@@ -21,7 +21,7 @@ type Grant struct {
 	Where, Reason string
 	IsUnverified  bool
 	Done          string // activity under the grant, as reported by the brokers
-	IsUnusual     bool   // the grant was revoked, or a host refused something or found changes left behind
+	IsUnusual     bool   // the grant was revoked, or a host refused an action or found changes that the user left on it
 	Reports       []term.Field
 }
 

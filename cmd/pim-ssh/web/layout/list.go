@@ -32,7 +32,7 @@ type Facet[T any] struct {
 	Of          func(T) string
 }
 
-// Filter is a Facet as the page shows it, with the values that the user can choose from.
+// Filter is a menu above a list, with which the user filters the rows by one property (a Facet).
 type Filter struct {
 	Name, Label, Chosen string
 	Options             []string

@@ -38,8 +38,8 @@ func timeElement(t time.Time) template.HTML {
 
 var instant = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 
-// prose converts a CLI message to HTML, with local times and with unverifiedMark for cli.Unverified. Never pass it text
-// that a user wrote, which must appear exactly as it was signed.
+// prose converts a CLI message to HTML. Timestamps are shown in local time, and "(unverified)" becomes a button that
+// explains the word. Never pass it text that a user wrote, because that must appear exactly as it was signed.
 func prose(v any) template.HTML {
 	escaped := instant.ReplaceAllStringFunc(template.HTMLEscapeString(text(v)), func(written string) string {
 		t, err := time.Parse(time.RFC3339, written)

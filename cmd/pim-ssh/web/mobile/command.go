@@ -58,8 +58,9 @@ func Command(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// checkNoBroker fails if a broker is installed under root. Policy validation separately rejects a mobile approval
-// server that has a broker's host name.
+// checkNoBroker fails if a broker is installed on this machine, because that broker could then choose what passkeys
+// sign. The root argument is the root directory of the file system. As a separate safeguard, a policy is invalid if it
+// gives this server a broker's host name.
 func checkNoBroker(root string) error {
 	for _, name := range []string{"usr/sbin/pim-brokerd", "etc/pim-ssh/broker.yaml", "var/lib/pim-ssh/broker"} {
 		path := filepath.Join(root, name)
@@ -71,7 +72,8 @@ func checkNoBroker(root string) error {
 	return nil
 }
 
-// open joins the deployment, and reads the certificate and the secret. Brokers need not answer.
+// open creates the server. It loads the signed policy, the TLS certificate and the key that encrypts cookies. It works
+// even if the brokers are down.
 func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*server, error) {
 	file, err := bounded.ReadSigned(set.Chain)
 	if err != nil {
@@ -109,12 +111,14 @@ func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*s
 	return s, err
 }
 
-// serve answers until the context ends. It speaks only HTTP/1.1, in which a connection has one request at a time.
+// serve handles HTTPS requests until ctx ends. It does not offer HTTP/2, so each connection carries only one request at
+// a time.
 func (s *server) serve(ctx context.Context, listener net.Listener) error {
 	web := &http.Server{
 		Handler: s.handler(), ConnState: new(connections).track, MaxHeaderBytes: maxHeader,
 		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // anyone can cause handshake errors
+		// Log these errors only at debug level, because anyone on the network can cause a failed TLS handshake.
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 	listener = tls.NewListener(listener, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.certificate.get})
 	s.log.Info("serving", "page", s.chain.policy().Page, "listen", listener.Addr().String())

@@ -34,10 +34,10 @@ const (
 
 var errUnreadable = errors.New("the browser or password manager returned data that cannot be read")
 
-// parseCredential returns the key and ID in the attestation object of a new passkey. The object is not signed, so only
-// the later trial signature shows that the key works.
+// parseCredential extracts a new passkey's public key and credential ID from its WebAuthn attestation object. The
+// object is not signed, so it does not prove that the key works. Enrolment checks that later with a test signature.
 //
-// The browser's getPublicKey would spare us the CBOR, but several password managers omit or break that function.
+// We parse the CBOR ourselves, because several password managers omit or break the browser's getPublicKey function.
 func parseCredential(attestation []byte, page policy.Page) (key statement.Key, id []byte, err error) {
 	var object struct {
 		Data []byte `cbor:"authData"`

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/requests"
 )
 
-// answerTicket returns the encryption purpose for a decision's ticket, which makes the ticket valid only for the
-// request ID in the URL.
+// answerTicket returns the AEAD associated data for encrypting a draft decision. It contains the request ID from the
+// URL, so that a draft for one request cannot be submitted for another.
 func answerTicket(r *http.Request) purpose[ticket] {
 	return purpose[ticket]("answer " + r.PathValue("id"))
 }
@@ -45,7 +45,9 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 	} else {
 		return reply{}, err
 	}
-	if r.PathValue("id") != string(stem.Request()) { // a broker could resolve a short ID to another request
+	// Require the full ID. With only a prefix, a dishonest broker could return a different request from the one that
+	// the user saw.
+	if r.PathValue("id") != string(stem.Request()) {
 		return reply{}, broker.Refusef(broker.Invalid, "", "the full request ID is required")
 	}
 
@@ -76,7 +78,8 @@ func draftApproval(c *cli.Connection, r client.Request, reason, code string) (cl
 	}
 	if role.Factors.Approve == policy.TOTP {
 		approval.Code = strings.ToLower(strings.ReplaceAll(code, " ", ""))
-		// If Fresh is set, the brokers decide whether the last TOTP code is recent enough.
+		// Require a TOTP code, unless the role lets a recently entered code count (Factors.Fresh). The brokers then
+		// check whether the user's last code is recent enough.
 		if approval.Code == "" && role.Factors.Fresh == 0 {
 			return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s requires a TOTP code from your authenticator app", r.Role)
 		}

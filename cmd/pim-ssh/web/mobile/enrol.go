@@ -37,7 +37,8 @@ func (s *server) draftEnrolment(_ http.ResponseWriter, r *http.Request) (reply, 
 	return reply{Challenge: []byte(i.path), Person: i.person}, nil
 }
 
-// trialTicket carries a new passkey from draftTrial to enrol.
+// trialTicket encrypts a new passkey's public key, which the browser holds between the two enrolment steps draftTrial
+// and enrol.
 const trialTicket purpose[statement.Key] = "trial"
 
 // trialDraft is what a new passkey signs. Its payload is not a valid message, so the signature authorises nothing.
@@ -45,7 +46,8 @@ func trialDraft(i *invitation) client.Draft {
 	return client.Draft{Kind: statement.KindSession, Payload: []byte(i.path)}
 }
 
-// draftTrial asks a passkey that was just created for a trial signature.
+// draftTrial receives a newly created passkey, and asks the browser to make a test signature with it, to check that it
+// works.
 func (s *server) draftTrial(_ http.ResponseWriter, r *http.Request) (reply, error) {
 	i := s.invitations.find(r.PathValue("code"))
 	if i == nil {
@@ -60,7 +62,8 @@ func (s *server) draftTrial(_ http.ResponseWriter, r *http.Request) (reply, erro
 	return reply{Challenge: trialDraft(i).Challenge(), Ticket: sealed, Credential: id}, err
 }
 
-// enrol verifies the trial signature, and hands the passkey to the command that waits for it.
+// enrol verifies a new passkey's test signature, and then sends the public key to the waiting pim-ssh passkey add
+// command.
 func (s *server) enrol(w http.ResponseWriter, r *http.Request) (reply, error) {
 	i := s.invitations.find(r.PathValue("code"))
 	if i == nil {
@@ -71,7 +74,8 @@ func (s *server) enrol(w http.ResponseWriter, r *http.Request) (reply, error) {
 		return reply{}, errNoTicket
 	}
 
-	// WhoTapped verifies with the same code as hosts, here under a policy that already lists the key.
+	// Verify the test signature with the same code that hosts use. That code accepts only keys in the policy, so give
+	// it a made-up policy that lists the new key.
 	listed := &policy.Document{Page: s.chain.policy().Page,
 		People: map[statement.Person]policy.PersonEntry{i.person: {Passkeys: []statement.Key{key}}}}
 	if _, err := client.WhoTapped(listed, trialDraft(i), tapOf(r)); err != nil {

@@ -25,8 +25,9 @@ type invitation struct {
 	made   chan statement.Key // receives the passkey; closed if a newer invitation replaces this one
 }
 
-// invitationPath returns the path that the user signs in a statement.Read to open an invitation. Brokers have no such
-// route, so the signature is useless there.
+// invitationPath returns the URL path that pim-ssh passkey add requests to open an invitation. The user signs the path
+// in the same way as a read from a broker (statement.Read). Brokers have no such path, so this server cannot reuse the
+// signature to read from them.
 func invitationPath(code string) string {
 	return fmt.Sprintf("/invitation/%x", sha256.Sum256([]byte(code)))
 }

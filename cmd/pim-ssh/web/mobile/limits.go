@@ -18,7 +18,7 @@ import (
 
 // The limits that pim-ssh-page(8) states.
 const (
-	maxHeader = 8 << 10 // bytes; net/http reads 4 KiB more
+	maxHeader = 8 << 10 // the size of a request's headers in bytes; net/http allows 4 KiB on top of this
 	maxBody   = 16 << 10
 
 	maxConnections       = 512 // unauthenticated connections must fit into half of the systemd unit's memory
@@ -74,7 +74,7 @@ func (r *rates) bucket(share addrlimit.Share) *rate.Limiter {
 
 // connections counts open connections, and closes any that exceed a limit before the TLS handshake.
 type connections struct {
-	bySource [2]inflight.Counter[netip.Prefix] // addresses and networks, in the order of addrlimit.Shares
+	bySource [2]inflight.Counter[netip.Prefix] // open connections for each client address (index 0) and each client network (index 1)
 	releases sync.Map                          // for each open net.Conn, the []func() that release its slots
 }
 

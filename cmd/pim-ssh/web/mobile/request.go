@@ -54,7 +54,8 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 	}
 
 	if request.Grant != nil && request.Grant.Ended != nil {
-		if grant, err := c.Grant(r.Context(), string(request.GrantID())); err == nil { // only the grant's view says who ended it
+		// Fetch the grant too, because the brokers' answer for a request does not say who ended its grant.
+		if grant, err := c.Grant(r.Context(), string(request.GrantID())); err == nil {
 			request.GrantView = grant.GrantView
 		}
 	}
@@ -110,7 +111,7 @@ func offerFor(c *cli.Connection, r client.Request) offer {
 	return offer{Approve: true, Deny: true}
 }
 
-// you is shown instead of the logged-in user's name.
+// The word "you" replaces the logged-in user's name in messages, as in "Denied by you".
 const you = "you"
 
 // deciders returns the names of the users who made a valid decision with this verdict.
@@ -127,7 +128,7 @@ func nameOf(c *cli.Connection, person statement.Person) string {
 	switch person {
 	case c.Person():
 		return you
-	case you: // another user may really be named "you"
+	case you: // quote the name of another user who is really called "you", to avoid confusion
 		return `"you"`
 	}
 	return string(person)

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// The signed session message contains the user's name, so the server needs the name before the passkey signs. It reads
-// it from personCookie. If that is missing, or another user's passkey answers, the first tap only identifies the user
-// and a second tap logs in.
+// To log in, the user's passkey signs a message that contains their name, so the server must know the name in advance.
+// It normally takes the name from personCookie. If that cookie is missing or names someone else, the passkey signs
+// twice: once to show who the user is, and once to log in.
 const (
 	sessionCookie purpose[session]          = "__Host-session"
 	personCookie  purpose[statement.Person] = "__Host-person"
@@ -23,7 +23,8 @@ const (
 
 const personCookieLife = 400 * statement.Day // the longest cookie lifetime that browsers allow
 
-// session is the content of sessionCookie: the session message, its key for signing reads, and the passkey's signature.
+// session is the content of sessionCookie. Draft holds the login message and a temporary key for reading from the
+// brokers. Tap is the passkey's signature of that message.
 type session struct {
 	Person statement.Person `json:"person"`
 	Draft  client.Draft     `json:"draft"`
@@ -32,12 +33,14 @@ type session struct {
 
 // ticket records what the server asked a passkey to sign.
 type ticket struct {
-	Person statement.Person `json:"person,omitzero"` // "" if Draft is only a nonce, used to identify the user
+	// "" if the user is not known yet; the passkey then signs a random Draft, just to show whose it is.
+	Person statement.Person `json:"person,omitzero"`
 	Draft  client.Draft     `json:"draft"`
 	At     statement.Time   `json:"at"`
 }
 
-// tapLife is how many seconds a ticket is valid. Brokers reject signed messages that are older.
+// tapLife is how many seconds the user has to sign a draft message with their passkey. Brokers would reject an older
+// message.
 const tapLife = 60
 
 var (
@@ -54,7 +57,8 @@ func (s *server) ask(p purpose[ticket], person statement.Person, d client.Draft)
 	return reply{Challenge: d.Challenge(), Ticket: sealed}, err
 }
 
-// tapped reads the ticket and the passkey's signature from a form. It rejects forged and expired tickets.
+// tapped reads two things from a posted form: a passkey's signature, and the encrypted ticket that says what the server
+// asked it to sign. It fails if the ticket is forged or has expired.
 func (s *server) tapped(p purpose[ticket], r *http.Request) (ticket, client.Tap, error) {
 	t, ok := p.open(s.sealer, r.PostFormValue("ticket"))
 	switch {
@@ -108,8 +112,9 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 	return reply{Reload: true}, errors.Join(s.remember(w, person), writeCookie(s, w, sessionCookie, signed, statement.MaxSession))
 }
 
-// whoTapped returns the user whose passkey made the signature. Every signature that matches no listed passkey gets the
-// same error. The user from the cookie is checked first, without queueing behind unauthenticated clients.
+// whoTapped returns the user whose passkey made the signature. It first tries the user named in the ticket. Only if
+// that fails does it try every passkey in the policy, which is rate-limited and may have to queue. All bad signatures
+// get the same error.
 func (s *server) whoTapped(r *http.Request, t ticket, tap client.Tap) (statement.Person, error) {
 	_ = s.chain.update(r.Context()) // if the brokers are down, s.resume reports the error later
 	if t.Person != "" && s.chain.client(t.Person).StartSession(t.Draft, tap) == nil {
@@ -162,7 +167,9 @@ func (s *server) signedIn(r *http.Request) (c *cli.Connection, release func(), e
 		return c, release, nil
 	}
 	release()
-	if kind := broker.KindOf(err); kind == broker.Denied || kind == broker.Expired { // the next login shows the reason
+	// The brokers no longer accept the session, so show the login page. If they refuse the new login too, the user sees
+	// the reason then.
+	if kind := broker.KindOf(err); kind == broker.Denied || kind == broker.Expired {
 		err = errSignedOut
 	}
 	return nil, nil, err
