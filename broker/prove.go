@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Prove verifies a grant proof under the current policy, and returns the grant that it proves. A broker cannot forge
-// one, because it holds none of the users' keys. Prove checks everything that depends on neither host nor clock:
+// Prove verifies a grant proof (a signed request with its approvals) under the current policy, and returns the grant. A
+// broker cannot forge a proof, because it holds none of the users' keys. Prove checks everything that does not depend
+// on the host or the current time:
 //
 //   - Every signature is valid, and the requester's and approvers' keys belong to them (Identify).
 //   - The requester is eligible, and the request meets the role's requirements.
@@ -19,8 +20,9 @@ import (
 // It computes the hosts, keys and window from those messages. If one of them names a newer policy revision than c has,
 // the error's kind is Unavailable: fetch that revision and try again.
 //
-// The window ends no later than the SSO session behind the request or any valid approval. A further message or revision
-// can only bring that end forward, with one exception: if a spare approval becomes invalid, the others decide the window.
+// The window ends no later than the SSO sessions with which the request and the valid approvals were signed. A further
+// message or policy revision can only make it end earlier. The one exception is when a surplus approval becomes
+// invalid: the window is then computed from the remaining approvals.
 //
 // Prove is the only function that makes a Grant. Hosts call it for each grant proof, brokers before a grant opens, and
 // auditors when they replay the audit log. Grant.On and Grant.LiveOn then check the host and the clock.
@@ -43,7 +45,7 @@ type SignedRequest struct {
 	SignedIn *policy.SignIn // the requester's SSO login; nil if the request has no token
 }
 
-// Stem returns the stem that the ids of the request and its grant share.
+// Stem returns the part of the ID that the request and its grant have in common, after the prefix "r-" or "g-".
 func (req SignedRequest) Stem() Stem { return StemOf(req.Hash) }
 
 // CheckedDossier is a grant proof that breaks no rule. Its quorum may still be incomplete.
@@ -57,7 +59,9 @@ type CheckedDossier struct {
 // CheckDossier is the first half of Prove: it verifies the request and the decisions, but accepts an incomplete quorum.
 // Brokers use it to find out what a pending request still needs. Its result gives no access.
 func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
-	c = c.As(nil) // a message must not be authenticated by another message's SSO token
+	// Clear any SSO login that the caller attached to the chain. Each message must be authenticated by its own token,
+	// never by another message's.
+	c = c.As(nil)
 	if d.Ended != nil {
 		return CheckedDossier{}, Refuse(Denied, "request-ended", d.Stem().Request(), d.Ended.How, d.Ended.At)
 	}
@@ -166,8 +170,9 @@ func CheckEligible(doc *policy.Document, req SignedRequest) (policy.Role, error)
 	return role, policy.CheckKeyOwner(doc, req.Person, req.Keys...)
 }
 
-// longestSince returns the role's lowest duration limit in any revision from the one that the request names to the
-// current one. A later revision therefore cannot extend a window that users signed under an earlier one.
+// longestSince returns the maximum duration of a grant for this request. That is the lowest limit that the role has had
+// in any revision since the request was signed. Raising the limit later therefore cannot lengthen a grant that users
+// have already signed.
 func longestSince(c policy.Chain, req SignedRequest) (statement.Seconds, error) {
 	longest := c.Current().Roles[req.Role].Longest
 	for _, span := range c.Spans(req.Policy.Revision, policy.TopicRole(req.Role)) {
@@ -181,14 +186,16 @@ func longestSince(c policy.Chain, req SignedRequest) (statement.Seconds, error) 
 	return longest, nil
 }
 
-// grant computes the grant once the quorum is complete. c must be the requester's view of the policy (Chain.As).
+// grant computes the grant once the request has enough approvals. The caller must have applied the requester's SSO
+// login to c, with Chain.As.
 func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (Grant, error) {
 	doc := c.Current()
 	req := d.Request
 	role := d.Role
 	stem := req.Stem()
 
-	// The window comes from signed times only, so a broker cannot move it by delivering the proof late.
+	// Compute the grant's start and end from the times in the signed messages, never from a clock. A broker therefore
+	// cannot shift the grant by delivering the proof late.
 	from := max(req.EarliestStart(), d.filledAt())
 	duration := min(req.Duration, d.duration, d.longest)
 	eligibilities, eligibleUntil := eligibleAt(doc, req, from)
@@ -258,8 +265,8 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 	return g, nil
 }
 
-// addKey verifies a message in which the holder names one more key for the grant, and adds the key. Hosts accept
-// certificates only for the grant's Keys, so a broker gains nothing by certifying a key of its own.
+// addKey adds another SSH key to the grant, after verifying the holder's signed message that asks for it. Hosts accept
+// certificates only for the keys in g.Keys, so a broker cannot log in by issuing a certificate for a key of its own.
 func (g *Grant) addKey(c policy.Chain, req SignedRequest, p statement.Proof) error {
 	body, o, err := OpenStatement[statement.Certificate](c, p)
 	if err != nil {

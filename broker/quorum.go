@@ -21,7 +21,8 @@ func CheckApprover(doc *policy.Document, r statement.Request, person statement.P
 	case doc.MayBeSameUser(person, r.Person):
 		return Refuse(Denied, "same-user", person, r.Person)
 	}
-	// An SSO user who may also be a listed approver could approve a second time with the listed key.
+	// Refuse an SSO user such as bob@corp if the policy also lists an approver bob. They may be the same human, who
+	// could then approve twice: once through SSO, and once with the listed key.
 	for _, namesake := range doc.Namesakes(person) {
 		if doc.Decides(namesake, r.Role, policy.MaxWindow) {
 			return Refuse(Denied, "same-user", person, namesake)
@@ -100,8 +101,9 @@ func (t Tally) firstSSOExpiry(req SignedRequest) statement.Time {
 	return end
 }
 
-// approvesPart returns a function that reports whether a user has an approval that is valid at the given time, and was
-// allowed to approve for a part of the quorum when they signed it.
+// approvesPart returns a predicate that says whether a user's approval counts towards one part of the quorum. The
+// approval must be valid at the given time. The user must also have been allowed to approve for that part when they
+// signed, which matters for fallback approvers.
 func (t Tally) approvesPart(at statement.Time) func(statement.Person, policy.Part) bool {
 	return func(person statement.Person, part policy.Part) bool {
 		return slices.ContainsFunc(t.approvals, func(a Approval) bool {
@@ -151,8 +153,8 @@ func (t Tally) QuorumError() error {
 	return Refuse(Denied, "approvals-missing", t.Missing())
 }
 
-// TallyApprovals counts approvals that the caller has already verified. doc must be the requester's view of the policy
-// (Document.As).
+// TallyApprovals counts approvals that the caller has already verified. The caller must have applied the requester's
+// SSO login to doc, with Document.As.
 func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role, filed []Approval) Tally {
 	t := Tally{doc: doc, role: r.Role, requester: r.Person, requestedAt: r.Created, parts: role.Quorum()}
 	if doc.Preapproved(r) {
@@ -162,9 +164,11 @@ func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role,
 	return t
 }
 
-// tallyDecisions verifies and counts every decision. A denial invalidates the grant proof and an approval may narrow
-// the request, whoever signed them, because both only take access away. An approval adds to the quorum only while its
-// signer is an approver.
+// tallyDecisions verifies and counts the approvals and denials of a request. An approval counts towards the quorum only
+// if its signer is still an approver.
+//
+// Restrictions apply no matter who signed them, because they can only take access away. A denial invalidates the whole
+// grant proof, and an approval may reduce the hosts or the duration.
 func tallyDecisions(c policy.Chain, req SignedRequest, role policy.Role, decisions []statement.Proof) (Tally, error) {
 	t := TallyApprovals(c.Current().As(req.SignedIn), req.Request, role, nil)
 	t.hosts = slices.Clone(req.Hosts)
@@ -188,8 +192,9 @@ func tallyDecisions(c policy.Chain, req SignedRequest, role policy.Role, decisio
 	return t, nil
 }
 
-// addDecision returns an error if a decision invalidates the whole grant proof. An approval that the current policy does
-// not accept is only left out of the quorum, so a grant survives the removal of an approver whom it does not need.
+// addDecision verifies one decision and counts it. It returns an error only if the decision invalidates the whole grant
+// proof, as a denial does. An approval that the current policy does not accept is just not counted. A grant therefore
+// survives the removal of an approver, as long as enough other approvals remain.
 func (t *Tally) addDecision(c policy.Chain, req SignedRequest, p statement.Proof) error {
 	d, o, err := OpenStatement[statement.Decision](c, p)
 	if err != nil {
@@ -222,8 +227,8 @@ func (t *Tally) addDecision(c policy.Chain, req SignedRequest, p statement.Proof
 	}
 
 	if slices.ContainsFunc(t.approvals, func(x Approval) bool { return x.Person == d.Person }) {
-		// A repeated approval is still added, because the user's other approval may expire. approversAt returns each
-		// user once.
+		// This user has already approved. Keep the second approval anyway, in case the first one expires. It cannot
+		// count twice, because approversAt returns each user only once.
 		t.ignored = Refuse(Denied, "decision-repeated", d.Person)
 	}
 	t.approvals = append(t.approvals, Approval{
@@ -257,7 +262,9 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 	if role.ApproverReason && strings.TrimSpace(d.Reason) == "" {
 		return Refuse(Denied, "decision-without-reason", d.Person, r.Role)
 	}
-	freshAt := max(d.Created, r.Created) // dating an approval before its request must not make a login look fresh
+	// Measure the SSO login's age at the time of the approval, but no earlier than the request. An approver could
+	// otherwise backdate the approval to make an old login look recent.
+	freshAt := max(d.Created, r.Created)
 	if err := claims.CheckDemands(role, r.Role, role.Factors.Approve, signIn, freshAt); err != nil {
 		return err
 	}
@@ -265,8 +272,11 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 	return mfa.CheckMessage(role.Factors.Approve, o)
 }
 
-// narrow reduces the hosts and the duration to those that an approval names. It refuses an approval for more than was
-// requested. With a request by label, an approver may name any host, because Grant.Names still requires the labels.
+// narrow reduces the grant's hosts and duration to those that an approval names. It refuses an approval for more than
+// was requested.
+//
+// If the request selects hosts by label, the approval may name any host. That cannot widen access, because Grant.Names
+// still checks that the host has the requested labels.
 func (t *Tally) narrow(req SignedRequest, d statement.Decision) error {
 	for _, h := range d.Hosts {
 		if _, named := slices.BinarySearch(req.Hosts, h); !named && len(req.Labels) == 0 {

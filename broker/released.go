@@ -49,8 +49,8 @@ type BlockedKey struct {
 	Why string           `json:"why"`
 }
 
-// LastReport refers to a host's latest report of one kind. It holds the index of the audit log event that has the
-// report's items, the time by the host's clock, and the number of items.
+// LastReport points to a host's latest report of one kind. Index is the audit log event that holds the full report, At
+// is the report's time by the host's clock, and Items is how many items it lists.
 type LastReport struct {
 	Index uint64         `json:"index"`
 	At    statement.Time `json:"at"`
@@ -87,7 +87,8 @@ type ProposerChecks struct {
 	Old    *CodeCheck   `json:"old,omitempty"`   // the result for the code that authorises replacing a TOTP secret
 	Hook   *HookVerdict `json:"hook,omitempty"`
 
-	// When a host is removed, Tally is the last hoststate.Tally that the host signed. It is set since rules version 8.
+	// Tally is set when a host is removed, from rules version 8 on. It is the host's last signed count of its reports
+	// (a hoststate.Tally), with which auditors can check that none is missing.
 	Tally *statement.Proof `json:"tally,omitzero" since:"8"`
 }
 
@@ -95,10 +96,10 @@ type ProposerChecks struct {
 type CodeCheck struct {
 	Right    bool   `json:"right"`
 	Step     uint64 `json:"step,omitzero"`     // seconds since 1970, divided by 30
-	Recovery int    `json:"recovery,omitzero"` // the number of the recovery code, from 1 to 10
+	Recovery int    `json:"recovery,omitzero"` // which of the user's ten recovery codes matched, starting at 1
 
-	// Seed is the hash of the encrypted TOTP secret that the code was checked against. The secret may have been
-	// replaced by the time the message is applied.
+	// Seed is the hash of the encrypted TOTP secret that the code was checked against. It lets the state machine notice
+	// if the secret was replaced between the check and the commit.
 	Seed statement.Hash `json:"seed,omitzero"`
 }
 

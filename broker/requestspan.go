@@ -5,28 +5,31 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RequestSpan says who made a request and until when it could give access, under any later approvals and policies.
+// RequestSpan summarises one or more requests: who made them, when, and the latest time at which they could give
+// access. That time is an upper bound, which no later approval or policy can exceed.
 type RequestSpan struct {
 	Person statement.Person `json:"person,omitzero"` // empty if the requester is unknown
 	Asked  statement.Time   `json:"asked"`           // the request was created at or before this time
 	Until  statement.Time   `json:"until"`           // the request cannot give access after this time
 }
 
-// SpanOf returns the span of a request. It assumes the latest possible window, with an approval just as the request
-// expires.
+// SpanOf returns the RequestSpan of a single request. To get the latest possible end of access, it assumes that the
+// request is approved just as it expires.
 func SpanOf(r statement.Request) RequestSpan {
 	longest := min(max(r.Duration, 0), policy.MaxWindow)
 	return RequestSpan{r.Person, r.Created, max(r.EarliestStart(), r.Expires).Add(longest)}
 }
 
-// WidestSpan returns a span that covers every request that brokers can have accepted by the given time.
+// WidestSpan returns a RequestSpan that covers any request, from any user, that brokers could have accepted by the
+// given time. It assumes the largest allowed clock skew, wait for approval and grant duration.
 func WidestSpan(by statement.Time) RequestSpan {
 	asked := by.Add(MaxAhead)
 	return RequestSpan{Asked: asked, Until: asked.Add(statement.MaxLifetime + policy.MaxWindow)}
 }
 
-// Span returns the span of the grant proof's request. It verifies no signature, because the request's hash determines
-// the span. A payload that is not a valid request can never give access, so it gets the zero span.
+// Span returns the RequestSpan of the request in a grant proof. It need not verify signatures: a request is identified
+// by its hash, so altering its times would make it a different request. A payload that is not a valid request can never
+// give access, so it gets the zero span.
 func (d Dossier) Span() RequestSpan {
 	r, known := statement.Remembered(d.Request).(statement.Request)
 	if !known && statement.DecodeStrict(d.Request.Payload, &r) != nil {
@@ -35,8 +38,8 @@ func (d Dossier) Span() RequestSpan {
 	return SpanOf(r)
 }
 
-// Covers reports whether the other span has the same user as s, and was neither requested later nor lasts longer. A
-// span without a user covers anybody's requests. The zero span covers nothing.
+// Covers reports whether s includes all requests in the other span. The users must match, and the other span's Asked
+// and Until must be no later than those of s. If s has no user, it matches any user. The zero span covers nothing.
 func (s RequestSpan) Covers(other RequestSpan) bool {
 	return s.Until != 0 && (s.Person == "" || s.Person == other.Person) && other.Asked <= s.Asked &&
 		other.Until <= s.Until
@@ -55,7 +58,7 @@ func (s RequestSpan) Join(other RequestSpan) RequestSpan {
 	return RequestSpan{s.Person, max(s.Asked, other.Asked), max(s.Until, other.Until)}
 }
 
-// Before narrows a span to the requests that brokers can have accepted by the given time.
+// Before caps the span's times at the latest values that are possible for a request that brokers accepted by time t.
 func (s RequestSpan) Before(t statement.Time) RequestSpan {
 	widest := WidestSpan(t)
 	return RequestSpan{s.Person, min(s.Asked, widest.Asked), min(s.Until, widest.Until)}

@@ -47,9 +47,12 @@ func (c *checker) checkRoleOwnAccount(path []string, role Role) {
 	}
 }
 
-// ListedKeysOnly selects the hosts on which users' own accounts accept only grants and the keys that the policy lists
-// for them. It covers Chain.PeoplesAccounts and, if Document.HasDirectoryAccounts, the accounts that a host gets from a
-// directory service.
+// ListedKeysOnly restricts SSH logins to personal accounts on the selected hosts. A login then needs either a grant, or
+// a key that the policy lists for the account's owner.
+//
+// It applies to every account that the policy has ever given to a user (Chain.PeoplesAccounts). If SSO users can have
+// personal accounts (Document.HasDirectoryAccounts), it also applies to the accounts that a host gets from a directory
+// service.
 type ListedKeysOnly struct {
 	Hosts  Selector            `json:"hosts"`
 	Except []statement.Account `json:"except,omitempty"` // accounts that are exempt from the restriction

@@ -27,7 +27,8 @@ func (c Chain) Proofs() []statement.Proof {
 	return proofs
 }
 
-// Packed returns the revisions after the given one, packed.
+// Packed returns the revisions after the given revision number in their compact ("packed") form, in which a delta
+// replaces the full payload. Unpack expands them again.
 func (c Chain) Packed(after uint64) (proofs []statement.Proof) {
 	start := min(after, uint64(len(c.links)))
 	for _, l := range c.links[start:] {
@@ -55,8 +56,9 @@ func (c Chain) Memory() (size int) {
 	return size
 }
 
-// IsLong reports whether a host token containing all revisions unpacked would exceed the 8 MiB that 0.4.0 can read. A
-// shorter history is still written in the formats of 0.4.0.
+// IsLong reports whether the policy history is too large for the file formats of release 0.4.0, which store every
+// revision in full. A host token with such a history would exceed the 8 MiB that 0.4.0 can read. Shorter histories are
+// still written in those formats.
 func (c Chain) IsLong() bool { return c.Size() > 6<<20 }
 
 // Export returns all revisions for writing to a file. If the history is long (see IsLong), all but the newest are
@@ -134,8 +136,10 @@ func (c Chain) extendBy(p statement.Proof, step Step) (Chain, error) {
 // changes its result.
 var verified atomic.Pointer[[]*link]
 
-// Verify verifies a complete policy history and returns its chain. The caller must know that all delays are over. It
-// skips any prefix that this process has already verified with the same bytes and signatures.
+// Verify verifies a complete policy history and returns its chain. It does not enforce the waiting period of a delayed
+// revision, so the caller must know that every revision has already taken effect.
+//
+// Leading revisions that this process has already verified, with the same bytes and signatures, are not verified again.
 func Verify(proofs []statement.Proof) (Chain, error) {
 	if len(proofs) == 0 {
 		return Chain{}, errors.New("it does not contain a policy")

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Page is the origin of the mobile approval server, at which passkeys sign, exactly as browsers write it:
-// https://approve.corp.example.
+// Page is the web origin of the mobile approval server, where users sign with passkeys. It is spelled exactly as
+// browsers spell it, for example https://approve.corp.example.
 type Page string
 
 // pageForm matches the origin of a mobile approval server. The last DNS label must begin with a letter, because
@@ -55,7 +55,8 @@ func (d *Document) SignsOnPage(person statement.Person, s statement.Signer) bool
 	return d.ListsPasskey(person, s.Key) && Page(s.Origin) == d.Page
 }
 
-// HoldsKeyOrPasskey is HoldsKey for a key that may be a passkey. It does not say that a signature is valid.
+// HoldsKeyOrPasskey reports whether an SSH key or passkey belongs to the user. It checks only ownership, which is not
+// enough to accept a signature (see SignsOnPage).
 func (d *Document) HoldsKeyOrPasskey(person statement.Person, key statement.Key) bool {
 	return d.HoldsKey(person, key) || d.ListsPasskey(person, key)
 }

@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Pattern is a Command whose arguments have sudo's wildcards: *, ? and sets such as [a-z]. Its path is exact. Only an
-// exemption in a host's settings can hold one; no role can.
+// Pattern is a sudo command with wildcards in its arguments: *, ? and sets such as [a-z]. The program's path has no
+// wildcards. Patterns are allowed only in the sudo exemptions in a host's settings, and never in a role.
 type Pattern string
 
 var wildcard = regexp.MustCompile(`[*?]|\[([a-zA-Z0-9](-[a-zA-Z0-9])?)+\]`)
 
-// ParsePattern accepts a command that has wildcards in its arguments, if ParseCommand accepts it with each wildcard
-// replaced by a letter.
+// ParsePattern parses a command that has wildcards in its arguments. To validate the rest of the command, it replaces
+// each wildcard with a letter and calls ParseCommand.
 func ParsePattern(text string) (Pattern, error) {
 	path, args, _ := strings.Cut(text, " ")
 	if err := checkPath(path); err != nil {

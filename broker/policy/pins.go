@@ -8,18 +8,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host's enrolment token stays valid after the operator who signed it has left. But anyone with that operator's key
-// could keep signing tokens under the old revision, and a compromised broker could present them. To prevent that,
-// stewards can pin the key's messages: a revision lists their hashes, and no other message from the key is valid. Later
-// revisions need not repeat the list. The same applies to an operator's signatures that lack MFA which the policy now
-// requires.
+// A host's enrolment token stays valid after the operator who signed it has left. That is a risk: anyone with the
+// operator's old key could sign new tokens that name an old policy revision, and a compromised broker could present
+// them as old tokens.
+//
+// To prevent that, stewards can "pin" the key's genuine messages by listing their hashes in a revision. From then on,
+// no other message from that key is valid, even if later revisions do not repeat the list.
+//
+// Pins work the same way for messages that an operator signed without MFA, once the policy requires MFA.
 
-// Pin names an enrolment or a removal by the first 128 bits of its hash, in base64.
+// Pin identifies a signed host enrolment or removal that stewards have confirmed as genuine. It is the first 128 bits
+// of the message's hash, in base64.
 type Pin string
 
 const pinBytes = 16
 
-// PinOf returns the pin of a statement.
+// PinOf returns the shortened hash by which a policy lists a signed message in Document.Pins.
 func PinOf(p statement.Proof) Pin {
 	hash := p.Hash()
 	return Pin(base64.RawURLEncoding.EncodeToString(hash[:pinBytes]))
@@ -28,14 +32,21 @@ func PinOf(p statement.Proof) Pin {
 // Backing says whether an enrolment or removal that an operator once validly signed can still be trusted.
 type Backing int
 
-// The values of Backing. The zero value denies.
+// The values of Backing. The zero value means that the message is not trusted.
 const (
-	LeftOut  Backing = iota // stewards have pinned the key's messages, but not this message
-	Unpinned                // The signature would no longer be accepted and the key has no pins, so the message could be backdated.
-	Backed                  // the signature would still be accepted, or stewards have pinned the message
+	// LeftOut means that stewards have listed the signing key's genuine messages in Document.Pins, and this message is
+	// not among them.
+	LeftOut Backing = iota
+	// Unpinned means that the current policy would not accept the signature, and stewards have not listed the key's
+	// genuine messages. The message may be genuine, or a backdated forgery.
+	Unpinned
+	// Backed means that the message can be trusted: the current policy would still accept its signature, or stewards
+	// have listed it in Document.Pins.
+	Backed
 )
 
-// BackingOf is BackingOfSigner for a signature that shows no MFA.
+// BackingOf says whether a message that an operator signed can still be trusted. It assumes that the operator signed
+// without MFA.
 //
 // Deprecated: use BackingOfSigner.
 func (c Chain) BackingOf(p statement.Proof, key statement.Key, revision uint64) Backing {

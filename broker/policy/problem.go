@@ -7,8 +7,9 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Problem is one rule that the document breaks, or one warning. Path says where: field names, map keys, and for a
-// member of a list the member itself (for a sudo rule the account that it runs as).
+// Problem is a validation error or a warning about a policy. Path locates it by field names and map keys, such as
+// ["roles", "db-admin", "longest"]. A list item appears in Path as its value, not its index. A sudo rule appears as the
+// account that it runs commands as.
 type Problem struct {
 	Path []string
 	Msg  string

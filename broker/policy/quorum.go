@@ -26,8 +26,8 @@ type Fallback struct {
 // String returns text such as "after 1h sre".
 func (f Fallback) String() string { return "after " + duration(f.After) + " " + list(f.From) }
 
-// Quorum returns who must approve before the role is granted, or nil if it needs no approval. A zero Approvals requires
-// one approval from an empty list, so such a role is never granted.
+// Quorum returns who must approve before the role is granted, or nil if it needs no approval. If r.Approvals was left
+// unset, it fails closed: the result requires one approval but names no approver, so the role is never granted.
 func (r Role) Quorum() []Part {
 	if r.Approvals.None || r.Emergency {
 		return nil
@@ -147,7 +147,8 @@ type matching struct {
 	filled int   // how many slots are taken
 }
 
-// place finds a slot for a user, along an augmenting path. It reports whether there is one.
+// place tries to give a user a slot in the quorum, and reports whether it succeeded. If necessary, it moves other users
+// to different slots to make room (an augmenting path, in terms of bipartite matching).
 func (m *matching) place(person int, tried []bool) bool {
 	for i, part := range m.slots {
 		if tried[i] || !m.fits(m.people[person], part) {

@@ -2,10 +2,12 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// Programs written against a released broker/client may call the methods below. No host needs them, so their bodies
-// are outside the trusted code, in packages that import this one. Importing broker/client connects them.
+// The deprecated methods below remain because programs written for an earlier release of broker/client may call them.
+// Hosts do not need them, so their implementations live in other packages, outside the security-critical code. Those
+// packages import this one, so the methods call them through the function variables in Released.
 
-// Released holds the bodies of the deprecated methods. Only broker/client sets it, and only those methods read it.
+// Released holds the functions that implement the deprecated methods in this file. Importing broker/client sets them.
+// No other code should set or call them.
 var Released struct {
 	Warnings func(*Document, statement.Time) Problems
 	Alert    func(*Document, AlertRule) AlertSetting

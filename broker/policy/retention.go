@@ -6,14 +6,15 @@ import "pim-ssh/broker/statement"
 // gives stewards time to undo a mistake, and keeps anyone from wiping evidence without notice.
 const ShorterKeepDelay = 7 * statement.Day
 
-// keepForever is the retention of events under a policy without an archive.
+// keepForever is a retention period so long that it never ends. It applies to audit log events if the policy configures
+// no archive.
 const keepForever = 100 * MaxKeep
 
-// Retention tracks the retention period of events or recordings across policy revisions. A longer period applies at
-// once, and a shorter one after ShorterKeepDelay. Brokers persist this type.
+// Retention tracks how long events or recordings must be kept, as policy revisions change that setting. An increase
+// takes effect immediately, but a decrease only after ShorterKeepDelay. Brokers save this type to disk.
 type Retention struct {
 	Keep    statement.Seconds `json:"keep"`
-	Shorter statement.Seconds `json:"shorter,omitzero"` // the policy's period, if it is less than Keep
+	Shorter statement.Seconds `json:"shorter,omitzero"` // a shorter period that is due to replace Keep; 0 if there is none
 	From    statement.Time    `json:"from,omitzero"`    // when Shorter takes effect
 }
 

@@ -2,8 +2,8 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// Role says which hosts and accounts it opens, who may request it, who must approve, and for how long. Each field has a
-// row in roleFields.
+// Role defines access that users can request: the hosts and accounts, who is eligible, who must approve, and how long a
+// grant may last. The roleFields table says how each field is validated and sorted.
 type Role struct {
 	Hosts     Selector            `json:"hosts"`
 	Accounts  []statement.Account `json:"accounts"` // SSH logins
@@ -50,7 +50,8 @@ type Role struct {
 	// SudoFrom is the login account from which the holder may use the sudo rules. It must be one of Accounts. If it is
 	// empty, the rules apply to the holder's own account. It needs format version 5, as do the following fields.
 	SudoFrom statement.Account `json:"sudo_from,omitzero"`
-	// Trusts accepts the risk that these identity providers, if compromised, could obtain the role alone.
+	// Trusts lists identity providers that could obtain this role without anyone's help if they were compromised. By
+	// listing a provider, the stewards accept that risk.
 	Trusts []statement.IssuerName `json:"trusts,omitempty"`
 	// SignIn is an identity provider at which requesters and approvers must have logged in, even if the policy lists
 	// their key.
@@ -59,14 +60,15 @@ type Role struct {
 
 	OwnAccount OwnAccount `json:"own_account,omitzero"` // also allows SSH logins to the holder's personal account
 	Record     Record     `json:"record,omitzero"`
-	Passkeys   int        `json:"passkeys,omitzero"` // at most this many approvals of the quorum may be by passkey
+	Passkeys   int        `json:"passkeys,omitzero"` // how many of the required approvals may be signed with a passkey
 
 	// The following fields need format version 6.
 	Admin       statement.Admin `json:"admin,omitzero"`       // makes the holder an operator or auditor; see admin.go
 	Description string          `json:"description,omitzero"` // what the role is for; see description.go
 
-	// The following field needs format version 7.
-	ExpectChanges bool `json:"expect_changes,omitzero"` // only dangerous changes to a host raise the alert "residue"
+	// ExpectChanges marks a role whose holders are expected to change hosts. The alert for changes left behind
+	// ("residue") is then raised only for dangerous changes. The field needs format version 7.
+	ExpectChanges bool `json:"expect_changes,omitzero"`
 }
 
 // roleField describes how to validate and sort one field of a role. Package policyfile has a row with the same key that
@@ -74,7 +76,7 @@ type Role struct {
 type roleField struct {
 	key   string          // the field's name in policy.yaml and in a Problem's path
 	since int             // the format version that added the field; 0 for the oldest
-	used  func(Role) bool // whether a role sets the field; may be nil if the "since" version is 0
+	used  func(Role) bool // reports whether a role sets the field; only called if since > 0
 	sort  func(*Role)     // replaces the field's lists with sorted copies
 	check func(c *checker, path []string, r Role)
 }
@@ -87,7 +89,8 @@ func (f roleField) version(r Role) int {
 	return f.since
 }
 
-// roleFields drives Sorted, MinVersion and Check. The rules of a released version never change.
+// roleFields describes each field of a role for Document.Sorted, MinVersion and Check. Never change what is valid under
+// a format version that has been released.
 var roleFields = []roleField{
 	{key: "hosts", sort: func(r *Role) { r.Hosts.Names = sorted(r.Hosts.Names) },
 		check: (*checker).checkRoleHosts},
@@ -149,10 +152,11 @@ var roleFields = []roleField{
 	{key: "expect_changes", since: 7, used: func(r Role) bool { return r.ExpectChanges }},
 }
 
-// OnFinding says what happens to a role's grants on a host that has another way to get privileges.
+// OnFinding says what happens to a role's grants on a host that reports a finding: a way to get privileges there
+// without a grant.
 type OnFinding string
 
-// The possible reactions. By default grants continue, and operators are told of the finding.
+// The values of OnFinding. By default, grants keep working on the host, and operators are told about the problem.
 const (
 	OnFindingContinue OnFinding = ""
 	OnFindingWithhold OnFinding = "withhold" // grants end, and none starts until somebody closes or accepts the finding

@@ -7,8 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// IsRoutine reports whether the next revision only adds users, changes users' groups and roles, labels hosts or removes
-// access, and keeps all admins and approvers. Only alerts depend on it.
+// IsRoutine reports whether the next revision makes only everyday changes: adding users, changing users' groups and
+// roles, labelling hosts or removing access. A change to who is an admin or approver is never routine. The result
+// affects only alerts, not access.
 func (d *Document) IsRoutine(next *Document) bool {
 	for name := range next.Roles {
 		if !slices.Equal(d.Approvers(name), next.Approvers(name)) {
@@ -49,7 +50,8 @@ func (d *Document) listsUser(who Name) bool {
 	return isUser
 }
 
-// onlyChangesUsers is IsRoutine without the comparison of approvers.
+// onlyChangesUsers reports whether the next revision makes only the everyday changes that IsRoutine describes. It does
+// not check that the roles' approvers stay the same; the caller must do that.
 func (d *Document) onlyChangesUsers(next *Document) bool {
 	rest := *next // a copy of the next revision in which the routine changes are undone
 	rest.Groups = d.Groups

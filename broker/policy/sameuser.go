@@ -7,11 +7,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MayBeSameUser reports whether two names may belong to one user, so that neither may approve or review the other.
+// MayBeSameUser reports whether two user names might belong to the same human. If so, neither name may approve or
+// review the other's access.
 //
-// A listed user who logs in with their listed subject keeps their name. But if that subject is missing or wrong, they
-// get a second name, such as bob@corp. Two SSO users of one identity provider are told apart by SignIn.SameSubject
-// instead.
+// A user who is listed in the policy as bob is still called bob after an SSO login, provided that the policy has his
+// subject (his ID at the identity provider). If the subject is missing or wrong, the login gives him a second name,
+// such as bob@corp.
+//
+// To compare two SSO users of the same identity provider, use SignIn.SameSubject.
 func (d *Document) MayBeSameUser(a, b statement.Person) bool {
 	_, issuerOfA := a.CutIssuer()
 	_, issuerOfB := b.CutIssuer()
@@ -39,9 +42,9 @@ func (d *Document) LacksSubject(user statement.Person, issuer statement.IssuerNa
 	return isListed && !hasSubject
 }
 
-// Namesakes returns the names under which an SSO user might also appear in the policy: their short name (without any
-// domain), and the user who owns the account with that name. The short name is returned even if People lacks it,
-// because it may be a custodian's or a former user's.
+// Namesakes returns the names in the policy that might belong to the same human as an SSO user. For bob@corp, those are
+// "bob" and the owner of the Unix account bob. It returns "bob" even if People has no such user, because bob may be a
+// custodian or a former user.
 func (d *Document) Namesakes(ssoUser statement.Person) []statement.Person {
 	if d.V < SSOVersion || !ssoUser.FromDirectory() {
 		return nil

@@ -32,13 +32,15 @@ func Save(c Chain) []byte {
 		}
 	}
 
-	data := b.BytesOrPanic() // statement.MaxPolicy bounds every field
+	data := b.BytesOrPanic() // cannot panic, because no field is longer than statement.MaxPolicy
 	return binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
 }
 
-// Load reads what Save wrote. The chain shares memory with the data argument, which the caller must not modify. Load
-// detects damage, but verifies no signature. Use it only if whoever can write the file could replace the first revision
-// anyway. Otherwise use VerifySaved.
+// Load decodes a chain that Save wrote. The chain shares memory with the data argument, which the caller must not
+// modify.
+//
+// Load detects accidental damage, but does not verify signatures. That is safe only if anyone who can write the file
+// could also replace the trusted first revision, and so has no need to forge later ones. Otherwise use VerifySaved.
 func Load(data []byte) (Chain, error) {
 	c, err := parseSaved(data)
 	if err != nil {

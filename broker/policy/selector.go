@@ -58,8 +58,8 @@ func (s Selector) MayOverlap(other Selector) bool {
 	return false
 }
 
-// Describe returns "any host", "the hosts db1, db2" or "hosts with tier=db". Eligibilities are sorted by this text, so
-// signed bytes depend on it.
+// Describe returns "any host", "the hosts db1, db2" or "hosts with tier=db". Do not reword the result: a signed
+// policy's eligibilities are sorted by this text, so new wording could change the policy's encoding.
 func (s Selector) Describe() string {
 	var parts []string
 	if s.Any {

@@ -7,9 +7,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SSOVersion is the format version that added two SSO rules: MayBeSameUser applies, and an unusable claim prevents a
-// login only if access depends on that claim. Both rules are tied to the version so that brokers, hosts and auditors of
-// every release treat a token alike. No field requires this version, so stewards choose when to move to it.
+// SSOVersion is the policy format version that added two rules for SSO. First, two names that may belong to one human
+// cannot approve each other (see MayBeSameUser). Second, an unusable claim in a token prevents a login only if access
+// depends on that claim.
+//
+// The rules depend on the policy's version, not the program's, so that brokers, hosts and auditors of every release
+// treat a token alike. No SSO setting forces this version, so stewards choose when to move to it.
 const SSOVersion = 6
 
 // SignIn is an SSO login: what an identity provider's token says about the key that signed a message. Package
@@ -61,10 +64,11 @@ func (s *SignIn) Among(names []Name) *SignIn {
 	return &filtered
 }
 
-// As returns the document as it applies to a signed message with this SSO login, or without one if s is nil. The result
-// also knows the user who logged in, as a member of the token's groups. If their key is not listed, they have none of
-// the rights that the policy gives them by name, so that an identity provider cannot act as a listed approver or
-// operator.
+// As returns a view of the policy for checking a message that was signed with the SSO login s. Pass nil for a message
+// without SSO. In the view, the user who logged in exists and is a member of the groups in their token.
+//
+// If the policy does not list the signing key, the user gets none of the rights that the policy assigns to their name.
+// Otherwise an identity provider could impersonate a listed approver or operator.
 func (d *Document) As(s *SignIn) *Document {
 	if d.signIn == s {
 		return d
@@ -74,8 +78,8 @@ func (d *Document) As(s *SignIn) *Document {
 	return &view
 }
 
-// As applies Document.As to the chain's current revision. Older revisions, and chains derived from the result, have no
-// SSO login.
+// As returns a chain whose current revision takes the SSO login s into account (see Document.As). The login does not
+// apply to older revisions, and is not passed on to chains that are derived from the result.
 func (c Chain) As(s *SignIn) Chain {
 	c.view = nil
 	if s != nil {
@@ -92,8 +96,8 @@ func (d *Document) SignInOf(person statement.Person) *SignIn {
 	return d.signIn
 }
 
-// Entry returns a user's signing keys and account. Unlike the People map, it also covers the SSO login passed to
-// Document.As.
+// Entry returns a user's signing keys and Unix account. They normally come from d.People. If the user logged in with
+// SSO (see Document.As) using a key that the policy does not list, they come from that login instead.
 func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool) {
 	if s := d.SignInOf(person); s.ProvidersWord() {
 		return PersonEntry{Keys: []statement.Key{s.Key}, Account: s.Account}, true
@@ -102,9 +106,9 @@ func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool
 	return entry, known
 }
 
-// hasRightsByName reports whether the user gets the rights that the policy gives to their name, directly or through the
-// policy's groups. It is false if only an identity provider vouches for the user's key (see Document.As). It is true
-// for a workload identity, which never has a listed key.
+// hasRightsByName reports whether the user gets the rights that the policy assigns to their name, directly or through
+// the policy's own groups. A user who logged in with SSO using an unlisted key does not, because the identity provider
+// could be impersonating them. A workload identity always does, because it never has a listed key.
 func (d *Document) hasRightsByName(person statement.Person) bool {
 	s := d.SignInOf(person)
 	return !s.ProvidersWord() || s.Machine
@@ -137,8 +141,9 @@ func (d *Document) SubjectOwner(issuer statement.IssuerName, subject string) (st
 	return person, named
 }
 
-// AccountOwner reports whether an account (ignoring case) belongs to the system, a role or a listed user, and returns
-// that user. An unlisted SSO user cannot have such an account as their own. Hosts compare uids as well.
+// AccountOwner reports whether a Unix account is taken by the system, a role or a listed user, ignoring case. In the
+// last case it also returns the user. An SSO user whom the policy does not list cannot have a taken account as their
+// personal account. Only names are compared here; hosts also compare uids.
 func (d *Document) AccountOwner(account statement.Account) (owner statement.Person, isTaken bool) {
 	_, isReserved := reserved[account.Folded()]
 	owner, isTaken = d.indexed().accounts[account.Folded()]
@@ -156,7 +161,8 @@ type issuerSubject struct {
 	subject string
 }
 
-// indexed returns the document, or an indexed copy if it was not parsed.
+// indexed returns the document with its lookup maps built. A document from Parse already has them. For any other
+// document, they are built on a copy.
 func (d *Document) indexed() *Document {
 	if d.owners != nil {
 		return d

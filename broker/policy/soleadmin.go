@@ -6,11 +6,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HasOtherAdmin reports whether anybody besides the involved users has, or is eligible for, one of the given admin
-// duties. If not, an involved admin may acknowledge their own alert or review their own access, because nobody else
-// ever could.
+// HasOtherAdmin reports whether there is an admin of the given kinds (operator or auditor) besides the involved users.
+// Being eligible for such a role counts. If there is none, an involved admin may acknowledge their own alert or review
+// their own access, because nobody else ever could.
 //
-// Only the policy counts, because an admin could otherwise become the only admin by blocking the others.
+// Blocked admins count too. Otherwise an admin could block all the others in order to review their own access.
 func (d *Document) HasOtherAdmin(involved []statement.Person, admins ...statement.Admin) bool {
 	var names []Name
 	for _, admin := range admins {
@@ -27,9 +27,9 @@ func (d *Document) HasOtherAdmin(involved []statement.Person, admins ...statemen
 	return d.NamesOther(involved, names)
 }
 
-// NamesOther reports whether the names include anybody besides the involved users. An SSO group always counts as
-// somebody else, because its members are unknown. The backup job never counts, because brokers accept no review from
-// it.
+// NamesOther reports whether a list of users and groups includes anybody besides the involved users. An SSO group is
+// assumed to, because its members are unknown. The scheduled backup's user (BackupJob) is ignored, because it cannot
+// act as a reviewer.
 func (d *Document) NamesOther(involved []statement.Person, names []Name) bool {
 	isOther := func(p statement.Person) bool { return !slices.Contains(involved, p) && !d.IsBackupJob(p) }
 	return len(DirectoryGroups(names)) > 0 || len(d.FindMembers(names, 1, isOther)) > 0

@@ -7,10 +7,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A steward cancels a delayed revision by publishing another one with the same number, just as stewards can override a
-// custodians' revision. This "stop" repeats the current policy exactly, so one steward's signature is enough, and it
-// needs no MFA. Because the history only moves forwards, a host or client that has the stop can never accept the
-// cancelled revision, and needs no other state.
+// A steward can cancel a revision that is still waiting for its delay to pass. They publish another revision with the
+// same number, as stewards also do to override a revision from the custodians. This "stop" repeats the current policy
+// exactly. Because it changes nothing, it needs only one steward's signature and no MFA.
+//
+// Hosts and clients need no list of cancelled revisions. They never go back in the history, so once the stop has taken
+// that revision number, they cannot accept the cancelled revision.
 
 // authorizeStop checks the content and signatures of a revision that cancels a delayed revision.
 func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error) {
@@ -24,10 +26,15 @@ func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error
 	return byOneSteward, nil
 }
 
-// AdvanceUnverified adds as many revisions from an unauthenticated source as is safe. It ends before the first delayed
-// revision, because only brokers announce such a revision to the stewards. The result never ends with a new cancelling
-// revision (a "stop"), because one steward's key and control of the network must not be enough to put a host on a
-// different history.
+// AdvanceUnverified adds revisions that came from an unauthenticated source. It checks their signatures as usual, and
+// applies two more limits.
+//
+// It goes no further than the last revision before a delayed one. Only brokers announce a delayed revision, so the
+// stewards may never have heard of it.
+//
+// It adds a "stop" (a revision that cancels a delayed one) only if an ordinary revision follows. A stop needs just one
+// signature, so an attacker with one steward's key and control of the network could otherwise fork a host's policy
+// history.
 func (c Chain) AdvanceUnverified(proofs []statement.Proof) Chain {
 	kept := c
 	for _, proof := range proofs {

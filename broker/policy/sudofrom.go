@@ -7,8 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkSudoFrom checks the shared account from which a role's sudo rules work. Roles that share it on a host must give
-// the same rules: sudo chooses a rule by the account alone, and PAM does not see which one it chose.
+// checkSudoFrom validates sudo_from, the shared login account from which a role's holders run sudo. Roles that use the
+// same account on the same host must have identical sudo rules. Otherwise one role's holder could use the other's
+// rules, because sudo chooses a rule by the account alone, and PAM cannot see which rule it chose.
 func (c *checker) checkSudoFrom(path []string, role Role) {
 	switch {
 	case role.SudoFrom == "":

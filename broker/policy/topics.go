@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Some checks depend on many revisions, and decoding them all would get slower every year. So a chain records which
-// topics each revision changed, one per line, and a check decodes only the revisions that changed a topic that it cares
-// about.
+// Some checks look at the whole policy history, and decoding every revision would get slower every year. A chain
+// therefore keeps an index of which parts of the policy ("topics") each revision changed, such as one role or one user.
+// A check then decodes only the revisions that changed a topic that it depends on.
 
 // Topic names a part of the policy whose changes a Chain tracks.
 type Topic string
@@ -24,7 +24,7 @@ const (
 	TopicArchive    Topic = "archive"
 	TopicBreakglass Topic = "breakglass"
 	TopicBrokers    Topic = "brokers"
-	TopicIssuers    Topic = "issuers" // also covers Machines and the format version, which affect tokens too
+	TopicIssuers    Topic = "issuers" // all that affects SSO tokens: Issuers, Machines and the format version
 	TopicAdmins     Topic = "admins"  // who is a steward or a blocker, and who may be an operator with which keys and MFA
 	TopicPins       Topic = "pins"
 	TopicPools      Topic = "pools"
@@ -43,8 +43,8 @@ func TopicKey(key statement.Key) Topic { return Topic("key " + key) }
 // TopicLabels returns the topic for a host's entry in HostLabels.
 func TopicLabels(name statement.HostName) Topic { return Topic("labels " + name) }
 
-// changedTopics lists the topics that differ between two revisions. Each item is a newline, the topic, a space and an
-// optional detail.
+// changedTopics returns the index of what changed between two revisions. Each change is one line, which starts with a
+// newline and has the form "TOPIC DETAIL". The detail is extra data, such as a key's owner, and may be empty.
 func changedTopics(before, after *Document) []byte {
 	var lines []byte
 	note := func(topic Topic, detail any) { lines = fmt.Appendf(lines, "\n%s %s", topic, detail) }
@@ -92,7 +92,8 @@ func changedTopics(before, after *Document) []byte {
 		}
 	}
 
-	// Process the newer revision last, so that a key's last line names its latest owner.
+	// Write the new revision's keys after the old revision's, because lastOwners takes a key's owner from the last line
+	// about that key.
 	for _, doc := range []*Document{before, after} {
 		for _, name := range people {
 			for _, key := range slices.Concat(doc.People[name].Keys, doc.People[name].Passkeys) {
@@ -133,7 +134,8 @@ func changedKeys[K ~string, V any](before, after map[K]V) []K {
 	return slices.Sorted(maps.Keys(changed))
 }
 
-// changes yields the revision number and detail of each change to a topic after the given revision, oldest first.
+// changes yields each change to a topic after the given revision, oldest first. It yields the revision's number, and
+// the extra data that changedTopics stored with the change, such as a key's owner.
 func (c Chain) changes(after uint64, topic Topic) iter.Seq2[uint64, string] {
 	return func(yield func(uint64, string) bool) {
 		start := []byte("\n" + topic + " ")
@@ -150,7 +152,8 @@ func (c Chain) changes(after uint64, topic Topic) iter.Seq2[uint64, string] {
 	}
 }
 
-// RevisionSpan is an inclusive range of revisions in which certain topics did not change.
+// RevisionSpan is an inclusive range of policy revisions. Chain.Spans returns ranges within which the parts of the
+// policy that the caller asked about stay the same.
 type RevisionSpan struct{ First, Last uint64 }
 
 // Spans splits the range of revisions [from, newest] at each revision that changed one of the topics. The oldest span
@@ -171,15 +174,17 @@ func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
 	return spans
 }
 
-// Versions yields the last revision of each span (see Spans), newest first. Callers must read only the given topics
-// from these revisions, because changes to anything else are skipped.
+// Versions yields one revision for each successive version of the given parts of the policy, from the newest back to
+// the revision "from". Where several revisions in a row agree on those parts, it yields only the last. Callers must
+// therefore not read other parts, because they would miss changes to them.
 func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	return func(yield func(*Document) bool) {
 		newest := c.Ref().Revision
 		if newest < max(from, 1) {
 			return
 		}
-		// Most callers need only the newest revision, so yield it before searching for spans.
+		// Yield the newest revision before searching the history for older versions, because most callers stop after
+		// it.
 		if !yield(c.Until(newest).Current()) {
 			return
 		}
@@ -191,7 +196,8 @@ func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	}
 }
 
-// everListed returns the distinct details of all changes to a topic, sorted.
+// everListed returns every value that any revision has recorded for a topic, sorted and without duplicates. For the
+// topic "ca", for example, it returns all CA keys that the policy has ever had.
 func everListed[T ~string](c Chain, topic Topic) []T {
 	found := map[T]bool{}
 	for _, detail := range c.changes(0, topic) {
@@ -230,7 +236,8 @@ func (c Chain) AllAccountOwners(account statement.Account) []statement.Person {
 	return everListed[statement.Person](c, Topic("account "+account))
 }
 
-// lastOwners maps each key or account to its most recent owner, using changes whose detail is "ITEM OWNER".
+// lastOwners maps each key or account in the policy's history to its most recent owner. The topic must be "key" or
+// "account", for which changedTopics writes lines such as "account ACCOUNT OWNER".
 func lastOwners[T ~string](c Chain, topic Topic) map[T]statement.Person {
 	owners := map[T]statement.Person{}
 	for _, line := range c.changes(0, topic) {

@@ -14,9 +14,11 @@ type UnixGroup string
 // maxUnixGroups is how many groups one role may give.
 const maxUnixGroups = 32
 
-// rootEquivalent says how the members of a group can become root at any time. It has the groups that distributions ship
-// and is not complete. A group that is added here must apply only from a new format version on, because brokers of two
-// releases must accept the same policies, and newer releases verify old audit logs again.
+// rootEquivalent lists Unix groups whose members can become root at any time, and says how. It covers the groups that
+// distributions ship, and is not complete.
+//
+// Adding a group would make some valid policies invalid, so a new entry must apply only from a new format version on.
+// Brokers of two releases must accept the same policies, and newer releases must still verify old audit logs.
 var rootEquivalent = map[UnixGroup]string{
 	"admin":       "sudo's default rules make its members root",
 	"disk":        "its members can read and write every file on the host's disks",

@@ -74,8 +74,9 @@ func Find(doc *policy.Document, name statement.PoolName, host statement.HostName
 	}
 }
 
-// InstanceName derives a host's name from the cloud provider's token inside its host token. It refuses a token that is
-// not for the pool's workload identity, or does not commit to signer. It does not verify the provider's signature.
+// InstanceName derives a pool host's name from the cloud provider's identity token, which is embedded in the host's
+// enrolment token. The identity token must be for the pool's workload identity, and must be bound to the signer's key.
+// InstanceName does not verify the cloud provider's signature.
 func InstanceName(doc *policy.Document, token statement.HostToken, signer statement.Key) (statement.HostName, error) {
 	pool := doc.Pools[token.Pool]
 	if token.SignIn.IsZero() || token.Person != pool.By {
@@ -106,8 +107,9 @@ func IPOf(address string) netip.Addr {
 	return ip
 }
 
-// CheckOutside refuses an operator's token if its name or one of its addresses matches a pool's names. A machine in the
-// pool could otherwise take that name and impersonate this host.
+// CheckOutside checks the enrolment token of a host that an operator adds outside any pool. Neither the host's name nor
+// its addresses may match a pool's name pattern. Otherwise a machine in that pool could enrol under the same name and
+// impersonate the host.
 func CheckOutside(doc *policy.Document, token statement.HostToken) error {
 	for _, name := range append([]string{string(token.Name)}, token.Addresses...) {
 		if pool, taken := doc.PoolOfAddress(name); taken {

@@ -61,7 +61,8 @@ type End struct {
 // Detail is the set of types that are stored as JSON in Event.Data.
 type Detail interface{ Begin | Gap | End }
 
-// NewEvent returns the event for a detail. Invalid UTF-8 in its strings is replaced.
+// NewEvent returns an event whose data is the given Begin, Gap or End, encoded as JSON. Invalid UTF-8 in strings is
+// replaced.
 func NewEvent[D Detail](at time.Duration, detail D) Event {
 	kind := KindEnd
 	switch any(detail).(type) {
@@ -74,7 +75,7 @@ func NewEvent[D Detail](at time.Duration, detail D) Event {
 	return Event{kind, at, data}
 }
 
-// DetailOf reads the detail of an event.
+// DetailOf decodes an event's JSON data as a Begin, Gap or End.
 func DetailOf[D Detail](e Event) (detail D, err error) {
 	err = json.Unmarshal(e.Data, &detail)
 	return detail, err

@@ -95,8 +95,8 @@ func (r Reason) fill(text string) string {
 	return strings.NewReplacer(places...).Replace(text)
 }
 
-// Refusal turns a reason from the audit log back into an error. A non-nil hint overrides the code's own, because rules
-// version 4 also logged the hint.
+// Refusal turns a reason from the audit log back into an error. The error's hint normally comes from the reason's code.
+// Events written under rules version 4 stored a hint of their own, which the caller can pass in to be used instead.
 func (r Reason) Refusal(kind Kind, hint *string) *Error {
 	w := r.wording()
 	e := &Error{Kind: kind, Msg: w.Text, Hint: w.Hint, Reason: r}

@@ -56,15 +56,17 @@ func reportsEnd(p statement.Proof) bool {
 // Special values of the "after" paging parameter, for clients older than rules version 7. They let later pages know
 // that an earlier page omitted activity.
 const (
-	afterOmission = 1 << 52   // a flag added to the index: an earlier page omitted activity
-	afterLastPage = 1<<53 - 1 // activity was omitted, and there are no more pages
+	afterOmission = 1 << 52   // a flag bit in "after": an earlier page left out reports that the client cannot read
+	afterLastPage = 1<<53 - 1 // the extra, final page that only tells the client that reports were left out
 )
 
-// activityForOlderClient omits the reports that an older client cannot decode: those with fields from rules version 7,
-// and before version 6 also chunk hashes, batches and totals.
+// activityForOlderClient returns a page of a grant's activity without the reports that an older client cannot decode.
+// No such client can decode the fields that rules version 7 added. Clients before version 6 also cannot decode chunk
+// hashes, batches and totals.
 //
-// The client must be warned if activity was omitted, or is archived and the client cannot show that. The last page then
-// links to an extra page, which is refused. The client prints that refusal as a warning.
+// The user must be warned if activity was left out, or if it is archived and the client cannot say so. To deliver that
+// warning, the last page links to one more page. The broker refuses that page, and the client prints the refusal as a
+// warning.
 func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
 	if after == afterLastPage {
 		return api.Activity{}, broker.Refusef(broker.Invalid, "",

@@ -10,16 +10,18 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The rate limit for logging refusals of SSO users who have no rights or are blocked. It allows about 6 MB of signed
-// messages a day.
+// These constants limit how fast refused messages are written to the audit log, if they come from SSO users who are
+// blocked or have no rights. The limit works out at about 6 MB of signed messages a day.
 const (
 	refusalBurst  = 60
 	refusalRefill = 1.0 / 60 // refusals per second
 )
 
-// allowanceOf returns the rate limiter for a signed message, and the sender to charge. SSO users and workload
-// identities can get new keys freely, so they are charged by identity instead of by key. SSO users with no rights in
-// the policy share one allowance, because they can only be refused and a directory may have very many.
+// allowanceOf picks the rate limiter for a signed message, and the sender whose limit the message counts against.
+//
+// The sender is normally the signing key. SSO users and workload identities can get new keys at will, so they are
+// limited by identity instead. All of a provider's users who have no rights in the policy share one limit, because
+// there may be very many, and their messages can only be refused.
 func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statement.Key,
 	signer fsm.Signer) (*ratelimit.Limiter, ratelimit.Sender) {
 	doc := state.Chain().Current()
@@ -64,9 +66,11 @@ func (s *Server) takeAllowance(limiter *ratelimit.Limiter, who ratelimit.Sender,
 	return func() { refundSender(); s.poolNetworks.Refund(network, weight) }, nil
 }
 
-// refusalSender returns the rate limit key for logging a refusal. It returns "" unless the signer is an SSO user who is
-// blocked or has no rights. Each blocked user has a separate limit, so that others cannot keep that user's attempts out
-// of the audit log.
+// refusalSender returns the sender whose rate limit applies when this signer's refused message is written to the audit
+// log. Only SSO users who are blocked or have no rights are limited; for anyone else it returns "".
+//
+// Each blocked user has a limit of their own. With a shared limit, others could use it up and so keep that user's
+// attempts out of the audit log.
 func refusalSender(state *fsm.State, signer fsm.Signer) ratelimit.Sender {
 	switch {
 	case state.CheckSubjectNotBlocked(signer) != nil:
@@ -77,9 +81,9 @@ func refusalSender(state *fsm.State, signer fsm.Signer) ratelimit.Sender {
 	return ""
 }
 
-// refuseUnrecorded previews a command and may refuse it without writing to the audit log. It does so if the sender has
-// exceeded the rate limit for logged refusals, or if nothing would be logged anyway. Otherwise it returns nil, and the
-// cluster decides.
+// refuseUnrecorded keeps a flood of refused commands out of the audit log. It does a dry run of the command, and
+// returns the refusal directly if the sender has exceeded the rate limit for logged refusals. It does the same for a
+// refusal that would not be logged anyway. Otherwise it returns nil, and the command goes to the cluster as usual.
 func (s *Server) refuseUnrecorded(ctx context.Context, who ratelimit.Sender, command fsm.Command) error {
 	if who == "" {
 		return nil

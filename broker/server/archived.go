@@ -104,7 +104,8 @@ const maxLargeAnswers = 4
 // sendLarge responds with the gzipped result of read(). It sends the HTTP status first, because clients do not wait
 // long for it. If read() fails, the client sees a truncated gzip stream.
 func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() ([]byte, error)) error {
-	// Server.source is not used here, because another broker can choose its value.
+	// Apply the limit to the connection's real address. Server.source would let another broker name any address in a
+	// header, and so evade the limit.
 	from, _ := netip.ParseAddrPort(r.RemoteAddr)
 	release, err := s.takeSlot(r.Context(), s.sending, from.Addr())
 	if err != nil {
@@ -170,9 +171,11 @@ func (s *Server) peerHistory(w http.ResponseWriter, r *http.Request) (any, error
 	return nil, s.sendLarge(w, r, func() ([]byte, error) { return s.history.Export(first) })
 }
 
-// checkArchive refuses a signed archive message whose root hash contradicts this broker's audit log, so that the
-// operator sees an error. When in doubt it accepts the message, because each broker compares it with its own events
-// before deleting any.
+// checkArchive checks an operator's signed message that says that events have been archived. It refuses the message if
+// its root hash contradicts this broker's audit log, so that the operator sees an error.
+//
+// If the hash cannot be checked, the message is accepted. That is safe because each broker checks the hash again before
+// it deletes any events.
 func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
 	a, is := body.(statement.Archive)
 	if !is {
@@ -199,8 +202,9 @@ type keptEvents struct {
 	leaves [][]byte
 }
 
-// eventsOrKept returns a page of events starting at index, the index after them, and a channel that is closed when
-// there are more. If index has been archived, it returns keptEvents instead.
+// eventsOrKept returns a page of events starting at index, the index of the next page, and a channel that is closed
+// when there are more events. If the event at index has been archived, the page instead holds the key blocks, unblocks
+// and requests from the archive snapshot.
 func (s *Server) eventsOrKept(index uint64) (leaves [][]byte, end uint64, grown <-chan struct{}, err error) {
 	if index >= s.cluster.First() {
 		leaves, grown, err = s.cluster.Events(index, historyPage)

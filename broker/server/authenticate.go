@@ -27,7 +27,9 @@ type signedRead struct {
 	// signedIn caches the verified identity of an SSO session, because a stream checks access again for every batch of
 	// events.
 	signedIn fsm.Signer
-	trust    uint64 // State.LastChangeOfTrust when signedIn was verified
+	// Trust is the value of State.LastChangeOfTrust when signedIn was cached. It shows whether the policy or an
+	// identity provider's keys have changed since then.
+	trust uint64
 }
 
 // openRead verifies the signed messages in an HTTP request's headers, and checks that they were signed for this
@@ -111,8 +113,9 @@ func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personR
 	})
 }
 
-// reader identifies the caller, who needs either a key that the current policy lists or an unexpired SSO session. The
-// read must have been fresh when it arrived, and any session must still be valid now.
+// reader identifies the user who signed an API call. They need either a key that the current policy lists, or an SSO
+// session. The call's signature only has to have been recent when the call arrived, but a session must still be valid
+// now.
 func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.Signer, error) {
 	if err := state.CheckNotBlocked(cmp.Or(e.session, &e.read).Signers[0].Key); err != nil {
 		return fsm.Signer{}, err

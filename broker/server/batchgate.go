@@ -17,8 +17,9 @@ import (
 
 const (
 	maxOpenBatches = 16 // how many batches of host reports a broker verifies or forwards at once
-	// The leader proposes at most this many bytes of batches at once: one of the largest, or many small ones. That
-	// bounds how long any other message waits behind them.
+	// batchBytesAtOnce limits the total size of the host report batches that the leader proposes to Raft at once. It
+	// allows one batch of the maximum size, or many small ones. That limits how long other messages wait behind
+	// batches.
 	batchBytesAtOnce = api.MaxStatementBody
 	// The timeouts of openBatch and awaitTurn. Their sum is less than a host's timeout. batchTurnWait is less than the
 	// time that a follower waits for the leader.
@@ -32,7 +33,7 @@ const (
 type batchGate struct {
 	open     *addressSlots
 	deciding *semaphore.Weighted
-	ahead    atomic.Int32  // how many messages other than reports are being decided
+	ahead    atomic.Int32  // how many higher-priority messages (all but host reports) are in progress
 	shed     atomic.Uint64 // how many batches timed out in awaitTurn
 }
 
@@ -40,18 +41,19 @@ func newBatchGate() *batchGate {
 	return &batchGate{open: newAddressSlots(maxOpenBatches), deciding: semaphore.NewWeighted(batchBytesAtOnce)}
 }
 
-// looksLikeBatch guesses from the start of an unverified body whether it is a batch of reports. A guess is enough
-// because it only selects a queue: a disguised batch waits with the single reports.
+// looksLikeBatch guesses whether an unverified request body is a batch of host reports, by looking at its start. A
+// wrong guess is harmless, because it only decides which queue the message waits in. An unrecognised batch waits with
+// the single reports.
 func looksLikeBatch(body []byte) bool {
-	const headLength = 1024 // enough base64 to reach "what", after the head and sequence number
+	const headLength = 1024 // enough base64 to include the JSON field "what", which gives the report's kind
 	encoded, _ := bytes.CutPrefix(body, []byte(`{"payload":"`))
 	// On error, the part decoded so far is returned.
 	head, _ := base64.StdEncoding.AppendDecode(nil, encoded[:min(len(encoded), headLength)])
 	return len(body) <= api.MaxStatementBody && bytes.Contains(head, []byte(`,"what":"batch",`))
 }
 
-// openBatch waits for a slot in which to verify a batch. A forwarded batch needs none, because it has already waited at
-// the forwarding broker.
+// openBatch limits how many batches of host reports are verified at once, by waiting for a free slot. A batch that
+// another broker forwarded skips the wait, because it has already waited at that broker.
 func (s *Server) openBatch(r *http.Request) (release func(), err error) {
 	if r.Header.Get(api.HeaderPassed) != "" && s.checkPeer(r) == nil {
 		return func() {}, nil
@@ -61,8 +63,9 @@ func (s *Server) openBatch(r *http.Request) (release func(), err error) {
 	return s.takeSlot(ctx, s.batches.open, s.source(r))
 }
 
-// enter waits until a message may be proposed. Only batches wait, and messages other than reports are counted so that
-// batches can yield to them. The caller must call leave afterwards.
+// enter waits until a message may be proposed to the cluster. Only batches of host reports have to wait. Messages that
+// are not host reports are counted in g.ahead, so that batches can let them go first. The caller must call leave
+// afterwards.
 func (g *batchGate) enter(ctx context.Context, kind fsm.CommandKind, isBatch bool, size int) (leave func(), err error) {
 	switch {
 	case isBatch:
@@ -74,7 +77,8 @@ func (g *batchGate) enter(ctx context.Context, kind fsm.CommandKind, isBatch boo
 	return func() { g.ahead.Add(-1) }, nil
 }
 
-// awaitTurn waits until the cluster may decide a batch of this size.
+// awaitTurn waits until a batch of this size fits within batchBytesAtOnce. It then waits briefly for higher-priority
+// messages to finish.
 func (g *batchGate) awaitTurn(ctx context.Context, size int) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, batchTurnWait)
 	defer cancel()

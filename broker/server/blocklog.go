@@ -58,7 +58,7 @@ func (s *Server) followBlocks() {
 	newest := map[statement.Key]loggedBlock{}
 	changed := true
 	unlisted := map[statement.Key]loggedBlock{}
-	var revision uint64 // the policy revision at which the unlisted keys were last checked
+	var revision uint64 // the last policy revision that was searched for the keys in the unlisted map
 	saved := cmp.Or(s.history.Blocks.Load(), &history.Blocks{})
 	var read [][]byte // the block and unblock events handled so far
 	for next := saved.End; ; {
@@ -120,8 +120,9 @@ func (s *Server) followBlocks() {
 	}
 }
 
-// moveListed moves a key block between the maps once its key has appeared in the policy. The block is streamed after
-// the revision that added the key, because hosts refuse it while that revision is only pending.
+// moveListed moves the blocks whose key has now appeared in the policy from one map to the other. A key can be blocked
+// while the revision that adds it is still pending, but hosts refuse such a block. So the block's index is raised if
+// necessary, to send it to hosts after that revision.
 func moveListed(state *fsm.State, from, to map[statement.Key]loggedBlock) {
 	for key, b := range from {
 		if listedAt, isListed := state.FirstListed(key); isListed {
@@ -191,8 +192,8 @@ type blockFeed struct {
 	next   uint64         // the host has every block before this event index
 }
 
-// blockFeedOf returns a new feed for a host's stream. It returns nil for users, removed hosts, and hosts that sent no
-// digest.
+// blockFeedOf returns a blockFeed for sending key blocks on a host's stream. It returns nil if the stream gets no
+// blocks: it belongs to a user, a removed host, or a host that is too old to send api.HeaderBlocks.
 func blockFeedOf(who streamReader, r *http.Request) *blockFeed {
 	digest, err := statement.ParseHash(r.Header.Get(api.HeaderBlocks))
 	if host, is := who.(*hostReader); !is || err != nil || host.removal != nil {

@@ -38,7 +38,8 @@ func (s *Server) breakglassSessions(_ http.ResponseWriter, r *http.Request) (any
 	}
 
 	answer := api.BreakglassSessions{More: len(open) > breakglassPerPage}
-	// On error, sessions that the history has not read yet are not marked as drills.
+	// The history says which sessions were only drills. If it cannot be updated, answer anyway; the newest sessions are
+	// then not marked as drills.
 	if err := s.updateHistory(r.Context()); err == nil {
 		s.history.WithDetector(func(d *alert.Detector) { answer.Drills = new(d.DrillStatus(s.now())) })
 	}

@@ -81,7 +81,8 @@ func (s *Server) checkCA(a personRead) error {
 	return nil
 }
 
-// certificateSpecs are the certificates that a grant's committed events allow.
+// certificateSpecs describes the SSH certificates to sign for a grant: one for each of its committed CertificateIssued
+// events.
 func certificateSpecs(r fsm.Request) []signer.Spec {
 	all := make([]signer.Spec, 0, len(r.Issued))
 	for _, issued := range r.Issued {

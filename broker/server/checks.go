@@ -69,14 +69,16 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	return q
 }
 
-// needsNewestState reports whether a stale state could make the checks wrong. They are not repeated at commit, so they
-// then need a linearizable read.
+// needsNewestState reports whether the leader's checks of a message, such as the TOTP check, need a linearizable read
+// of the state. They do if stale state could give a wrong result, because the checks are not repeated when the message
+// is committed.
 func needsNewestState(body statement.Body, q *neededChecks) bool {
 	switch b := body.(type) {
 	case statement.Request:
 		return b.Code != ""
 	case statement.Decision:
-		// Q is nil if this state is stale and lacks a request that a follower has already shown to the approver.
+		// q is nil for a denial, and if the request being decided was not found. A missing request may only mean that
+		// the state is stale, because a follower can already have shown that request to the approver.
 		return b.Code != "" || q == nil
 	}
 	return q != nil
@@ -84,9 +86,11 @@ func needsNewestState(body statement.Body, q *neededChecks) bool {
 
 // findSeed looks up the user's encrypted TOTP secret, and clears q.code if the code must not be checked.
 //
-// A TOTP code is not checked if none is required or the user's TOTP is locked. A recovery code is checked even then:
-// the audit log reveals it whatever the outcome, so it has to be used up. Nothing is checked for a key that only an
-// identity provider vouches for, because the provider could then lock a listed user's TOTP.
+// A TOTP code is skipped if the message needs none, or if the user's TOTP is locked. A recovery code is checked even
+// then, so that it is used up: the audit log will reveal the code whatever the outcome.
+//
+// No code is checked if the policy does not list the signing key. Otherwise an identity provider could impersonate a
+// listed user, and lock their TOTP by sending wrong codes.
 func (q *neededChecks) findSeed(state *fsm.State, body statement.Body, signer fsm.Signer, now statement.Time) {
 	sealed, locked := state.SealedSeed(q.person)
 	idle := (q.enrolment == nil && state.RequiredFactor(body, signer) != policy.TOTP) || now < locked
@@ -120,8 +124,9 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 		return j, nil
 	}
 	if len(q.sealed) > 0 && (of == nil || !of.Right) {
-		// Do not check the new secret without a valid code for the old one. The new secret may be a copy of the old,
-		// which would let an attacker test guesses.
+		// The user is replacing their TOTP secret, but gave no valid code for the old one, so do not check the code for
+		// the new one. An attacker could otherwise submit a copy of the old encrypted secret as the new one, and use
+		// that check to test guesses.
 		j.Old = of
 		return j, nil
 	}

@@ -32,8 +32,10 @@ type Member interface {
 
 // Seat is one of raft's members.
 type Seat struct {
-	Name  statement.BrokerName
-	Disk  statement.Disk // empty for a founding member's original disk
+	Name statement.BrokerName
+	// Disk is the ID of the member's storage. It is empty for one of the cluster's initial brokers that still has its
+	// original disk.
+	Disk  statement.Disk
 	Votes bool
 }
 
@@ -179,7 +181,8 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 	return slices.SortedFunc(maps.Values(views), func(a, b api.BrokerView) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// stays reports whether a Raft member is a founding broker that is still in the policy and has not been removed.
+// stays reports whether a Raft member is one of the cluster's initial brokers and should remain a member. It should if
+// the policy still lists it and it has not been removed from the cluster.
 func (all clusterState) stays(seat Seat) bool {
 	_, listed := all.chain.Current().Brokers[seat.Name]
 	return seat.Disk == "" && listed && !all.removed(seat.Name, "")
@@ -237,7 +240,9 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 		found = append(found, "its identity key is not in the policy, so clients, hosts and other brokers refuse to "+
 			"connect to it")
 	}
-	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) { // hosts accept the CA of any listed broker
+	// The CA key need not be listed under this broker's name, because hosts accept the CA key of any broker in the
+	// policy.
+	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) {
 		found = append(found, "its CA key is not in the policy, so it cannot issue certificates")
 	}
 	if status.Log != "" && status.Log != listed.Log {

@@ -49,7 +49,7 @@ type connection struct {
 	// The fields below are used only during the TLS handshake.
 	releaseSlot func()      // releases the slot that limitHandshakes took
 	timeout     *time.Timer // aborts the handshake when it fires
-	sentAhead   bool        // the first byte of the next write has been sent
+	sentAhead   bool        // sendAhead has sent a byte early, which the next Write must skip
 }
 
 // add registers a new connection. If a limit is reached and nothing can be evicted, it closes the connection and
@@ -84,7 +84,9 @@ func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room 
 		if here := p.from[share.Prefix]; here != nil && here.open >= share.Limit {
 			from = here.idle
 			isFull = true
-			break // evicting a connection here also makes room under every wider limit
+			// Stop at the narrowest limit that is full. Evicting one of its connections also makes room under the wider
+			// limits, such as the total.
+			break
 		}
 	}
 	if !isFull {
@@ -149,8 +151,8 @@ func (p *connections) notIdle(c *connection) {
 	}
 }
 
-// Read releases any handshake slot before it reads, because the server has finished the expensive part of the handshake
-// once it waits for the client.
+// Read reads from the connection. If the connection holds one of the limited TLS handshake slots, Read releases it
+// first: by the time the server waits for the client, the expensive cryptography is done.
 func (c *connection) Read(b []byte) (int, error) {
 	c.endHandshake()
 	return c.Conn.Read(b)

@@ -6,8 +6,9 @@ import (
 	"pim-ssh/broker"
 )
 
-// earlier answers GET /v1/earlier/{id} with the requester's earlier grants. An approver needs a pending request to see
-// them, and cannot file one in another user's name, so they cannot choose whose history to read.
+// earlier answers GET /v1/earlier/{id} with the earlier grants of the user who made that request. An approver sees them
+// only while the request is pending. Approvers therefore cannot browse other users' histories at will, because they
+// cannot file a request in someone else's name.
 func (s *Server) earlier(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := broker.RequestID(r.PathValue("id"))
 	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesEarlier(id) }); err != nil {

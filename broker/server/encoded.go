@@ -18,7 +18,8 @@ type encodedPolicies struct {
 	size  int
 }
 
-// maxEncoded is the cache's size in bytes. It fits any policy history for which Chain.IsLong is false.
+// maxEncoded is the size limit of the cache, in bytes. It is enough for the whole policy history, unless that history
+// is unusually large (see Chain.IsLong).
 const maxEncoded = 10 << 20
 
 // policy returns a signed policy revision as JSON. If the unpack argument is a non-zero Chain, a packed revision is
@@ -53,8 +54,9 @@ func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, e
 	return line()
 }
 
-// cacheKey identifies a signed revision, including its signatures. The payload's hash is not enough: stewards may sign
-// the same payload that custodians announced, and only the stewards' signatures make it take effect immediately.
+// cacheKey returns the cache key for a signed policy revision. It includes the signatures, because the same payload can
+// have different effects. Signed by custodians, it takes effect after a delay; signed by stewards, it can take effect
+// immediately.
 func cacheKey(proof statement.Proof, unpack policy.Chain) string {
 	key := proof.Hash().String() + unpack.Deployment().String()
 	for _, signature := range proof.Signatures {

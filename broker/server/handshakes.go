@@ -25,9 +25,12 @@ const (
 
 var errTooManyHandshakes = errors.New("too many TLS handshakes are in progress")
 
-// limitHandshakes runs after the ClientHello and before the expensive part of the handshake. Under overload it serves
-// some clients in time and refuses the rest, because if all shared the CPU, all would time out and reconnect. Hosts,
-// Raft and other clients have separate queues, which a client selects by ALPN without authentication.
+// limitHandshakes limits concurrent TLS handshakes. It runs after the ClientHello, before the expensive cryptography.
+// Under overload it refuses some clients so that the rest finish in time. If all of them shared the CPU, all would time
+// out and reconnect.
+//
+// Hosts, Raft and other clients have separate queues. The queue is chosen by the client's ALPN protocol, which is not
+// authenticated.
 func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	conn, is := hello.Conn.(*connection)
 	switch {
@@ -45,22 +48,26 @@ func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, err
 func (l *Listener) admitHost(conn *connection) error {
 	if (!l.hosts.tryAdmit() && !l.waitInQueue(conn)) || hungUp(conn.Conn) {
 		l.hostsShed.Add(1)
-		conn.Close() // a TLS alert cannot be sent once sendAhead has begun a handshake record
+		// Close the connection without a TLS alert. waitInQueue may already have sent the first byte of a handshake
+		// record, and an alert cannot follow that.
+		conn.Close()
 		return errTooManyHandshakes
 	}
 	conn.admittedBy = l.hosts
 	return nil
 }
 
-// waitInQueue reports whether a host was admitted in time. The first byte of the answer is sent ahead, so that the host
-// can tell a busy broker from a frozen one.
+// waitInQueue queues a host for its TLS handshake, and reports whether its turn came in time. Before waiting, it sends
+// the first byte of the server's TLS response, which is always the same. That shows the host that the broker is busy,
+// not frozen.
 func (l *Listener) waitInQueue(conn *connection) bool {
 	conn.timeout.Stop()
 	defer conn.timeout.Reset(handshakeTimeout)
 	if conn.sendAhead(recordTypeHandshake) != nil || conn.SetReadDeadline(time.Now().Add(api.HostPatience)) != nil {
 		return false
 	}
-	// The host has nothing to send now. Waiting in a read frees its connection as soon as it hangs up.
+	// Wait by blocking in Read, so that we notice at once if the host hangs up. The host sends nothing at this stage.
+	// When its turn comes, the callback interrupts the Read by moving the deadline to now.
 	leave := l.hosts.join(conn.network(), func() { _ = conn.SetReadDeadline(time.Now()) })
 	n, _ := conn.Read(make([]byte, 1))
 	return leave() && n == 0 && conn.SetReadDeadline(time.Time{}) == nil
@@ -76,7 +83,8 @@ func newHandshakeSlots() *handshakeSlots {
 	return &handshakeSlots{slots: make(chan struct{}, handshakesAtOnce)}
 }
 
-// take waits for a slot, which the connection releases at its next read.
+// take waits for a free handshake slot and gives it to conn. The connection releases the slot in its next Read, when
+// the expensive part of the handshake is over.
 func (h *handshakeSlots) take(ctx context.Context, conn *connection) error {
 	select {
 	case h.slots <- struct{}{}:
@@ -93,7 +101,8 @@ func (h *handshakeSlots) take(ctx context.Context, conn *connection) error {
 	return nil
 }
 
-// hungUp reports whether a caller that has nothing to send has closed the connection.
+// hungUp reports whether the client has closed the connection, without blocking or consuming data. It only works while
+// the client has nothing to send, because unread data would hide the close.
 func hungUp(conn net.Conn) (gone bool) {
 	below, is := conn.(syscall.Conn)
 	if !is {

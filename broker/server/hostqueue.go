@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// The pace at which hosts are admitted. The quotas are hosts per round and processor. A host costs about a millisecond
-// until its stream is open, so the largest quota leaves half of the processor time to other work.
+// These constants set how fast hostQueue admits connecting hosts. A quota is the number of hosts per CPU in one round.
+// Opening a host's stream takes about 1 ms of CPU time, so even maxQuota uses only half of a round.
 const (
 	roundEvery   = 25 * time.Millisecond
 	lateAfter    = 10 * time.Millisecond // shorter delays are common even on an idle virtual machine
@@ -21,11 +21,12 @@ const (
 	quotaStep    = 0.125
 )
 
-// hostQueue admits the connections of hosts in rounds, so that thousands of them cannot delay Raft or users.
+// hostQueue paces new connections from hosts, so that thousands of them at once cannot delay Raft or users. A timer
+// starts a round every roundEvery, and each round admits a quota of hosts.
 //
-// A round that starts late shows that work is waiting for a processor, and halves the quota. Each punctual round raises
-// it a little. A round that is very late admits only one host, because the hosts that are already connected would miss
-// their heartbeats, and reconnect too.
+// If a round starts late, the CPUs are overloaded, so the quota is halved. Each round that starts on time raises it a
+// little. A very late round admits only one host. Otherwise the hosts that are already connected would miss their
+// heartbeats and reconnect too.
 //
 // The newest host goes first, because the oldest is about to give up, and the work for it would be wasted. Networks take
 // turns, so that a flood from one of them does not keep the others out.
@@ -109,12 +110,15 @@ func (q *hostQueue) schedule() {
 	q.nextRound = make(chan struct{})
 	due := time.Now().Add(roundEvery)
 	time.AfterFunc(roundEvery, func() {
-		runtime.Gosched() // yield, because a timer's goroutine jumps the run queue and would not measure its delay
+		// Go runs a timer's goroutine ahead of others. Yield to the back of the run queue, so that the delay measured
+		// below shows how busy the CPUs are.
+		runtime.Gosched()
 		q.startRound(time.Since(due))
 	})
 }
 
-// startRound admits the next hosts. Rounds stop when the quota has recovered and nobody uses it.
+// startRound admits the next hosts, and schedules another round unless the queue is idle. It is idle when no host was
+// waiting and the quota is back at its maximum.
 func (q *hostQueue) startRound(late time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -147,7 +151,7 @@ func (q *hostQueue) admit(late time.Duration) {
 	}
 }
 
-// awaitRound waits for the next round if hosts are queued.
+// awaitRound blocks until the next round of admissions starts. It returns immediately if no host is waiting to connect.
 func (q *hostQueue) awaitRound() {
 	q.mu.Lock()
 	next := q.nextRound
@@ -158,8 +162,9 @@ func (q *hostQueue) awaitRound() {
 	}
 }
 
-// inRounds makes a reconnecting host's request wait for the next admission round. Each such request needs a query to
-// the leader, and requests that start together share one. Users' requests do not wait.
+// inRounds wraps a handler so that, while hosts are queueing to connect, their HTTP requests start together at
+// hostQueue's next round. Each request needs a query to the leader, and requests that start together can share one
+// query. Users' requests do not wait.
 func inRounds(handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		if c := connectionIn(r.Context()); c != nil && c.admittedBy != nil {

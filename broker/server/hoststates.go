@@ -127,8 +127,9 @@ func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) 
 	})
 }
 
-// readStates stores the states that a host sends, until its stream ends. Only receiving one marks the host as seen,
-// because writes to a hung agent keep succeeding for a long time.
+// readStates stores the status updates that a host sends, until its stream ends. Each update also marks the host as
+// recently seen. A successful write to the host does not, because writes to a hung agent keep succeeding for a long
+// time.
 func (s *Server) readStates(ctx context.Context, host statement.HostName, lines *bufio.Scanner) {
 	lines.Buffer(make([]byte, 256), hoststate.MaxLine)
 	heard := heardState{since: time.Now()}

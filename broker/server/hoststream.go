@@ -23,8 +23,8 @@ type hostReader struct {
 	rules      int // the cluster's rules version at the last checkAccess
 	knownRules int // the newest rules version that the host supports
 
-	// Newest is the hash of the host's newest policy revision, from api.HeaderPolicy. It is zero if the host cannot
-	// read packed revisions.
+	// newest is the hash of the host's newest policy revision, which it sends in api.HeaderPolicy. It is zero for older
+	// hosts, which cannot read revisions that are packed as deltas.
 	newest statement.Hash
 	chain  policy.Chain // the policy at the last checkAccess
 
@@ -103,12 +103,16 @@ func (s *lastSeen) since(oldest statement.Time) (hosts int) {
 	return hosts
 }
 
-// openingFrames returns the policy revisions that the host may lack, and the proof of each of its grants whose window
-// is not over. That includes grants that ended early, because a host that lost its disk must learn of those ends again.
+// openingFrames returns the frames that bring a host up to date when its stream starts: the policy revisions that it
+// may lack, and the proofs of its unexpired grants. Grants that were ended early are included, because a host that lost
+// its disk must learn again that they have ended.
 func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
 	frames := []api.Frame{}
-	known := state.Chain().RevisionOf(h.newest) // 0 if the host's policy has forked, so that it gets all revisions and sees the fork
-	if h.newest.IsZero() {                      // hosts up to 0.4.0 do not name their revision
+	// RevisionOf returns 0 if the host's revision is not in our history. The host is then sent all revisions, so that
+	// it can detect the fork.
+	known := state.Chain().RevisionOf(h.newest)
+	// Hosts up to release 0.4.0 do not say which revision they have, so infer it from the events that they have seen.
+	if h.newest.IsZero() {
 		known = state.RevisionAfter(seen)
 	}
 	for _, proof := range state.Chain().Packed(known) {
@@ -141,9 +145,11 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 	return frames
 }
 
-// framesBefore returns the frames to send ahead of a policy revision. They hold the label-based requests that start to
-// match this host with that revision. Their event index is one less than the revision's, so that they are sent again if
-// the stream breaks before the revision.
+// framesBefore returns the frames to send just before a new policy revision. A revision can make existing requests by
+// label cover this host, for example by changing the host's labels. The frames tell the host about those requests.
+//
+// They carry the event index before the revision's. If the stream breaks before the revision arrives, the host
+// therefore resumes from there and gets them again.
 func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame {
 	adopted, isRevision := ev.(*event.PolicyAdopted)
 	if !isRevision || h.removal != nil {
@@ -156,8 +162,9 @@ func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame 
 	return frames
 }
 
-// needsGrant reports whether a grant belongs in the opening frames. It relies on the log because this broker's clock
-// may be wrong: a slow clock would include an expired grant, and a fast one would omit a revocation.
+// needsGrant reports whether a host must still be told about a grant when its stream starts. It uses the audit log to
+// decide whether the grant has expired, because this broker's clock may be wrong. A slow clock would make it send an
+// expired grant, and a fast clock would make it omit a revocation.
 func (h *hostReader) needsGrant(state *fsm.State, r fsm.Request) bool {
 	if r.Dossier.Ended == nil {
 		return r.ClosedAt == 0
@@ -168,8 +175,8 @@ func (h *hostReader) needsGrant(state *fsm.State, r fsm.Request) bool {
 // canResume reports whether the host missed so few events that replaying them is faster than sending openingFrames.
 func (h *hostReader) canResume(events uint64) bool { return events <= batch && h.removal == nil }
 
-// resumingFrames returns the latest restore from a backup, if there was one. The host needs it because what it learned
-// before the restore may be missing from the audit log.
+// resumingFrames returns a frame that tells the host about the brokers' latest restore from backup, if there was one.
+// The host needs to know, because events that it has already seen may no longer be in the audit log.
 func (h *hostReader) resumingFrames(state *fsm.State) []api.Frame {
 	epoch := state.Epoch()
 	if epoch.Number == 0 {
@@ -199,8 +206,9 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 	return frames, nil
 }
 
-// audienceOf returns the hosts whose streams must be woken for an event, because frame, checkAccess or sendBlocks may
-// act on it. It does not look at the state, so it may include too many.
+// audienceOf returns the hosts whose streams must be woken for an event. It must cover every event that
+// hostReader.frame, checkAccess or sendBlocks reacts to. It does not look at the state, so it may return more hosts
+// than necessary.
 func audienceOf(ev event.Event) audience {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.EpochBegun, *event.KeysBlocked, *event.KeysUnblocked:
@@ -227,10 +235,13 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 		return e.Grant.Stem(), true
 	case *event.RequestWithdrawn:
 		return e.Request.Stem(), true
-	case *event.RequestDenied: // together with a late approval, a denied request could still prove a grant
+	// Hosts must learn of a denial. Otherwise the request and a later approval would still look like a valid grant to
+	// them.
+	case *event.RequestDenied:
 		return e.Request.Stem(), true
 	case *event.RequestExpired:
-		// An expiry without a reason need not be sent, because hosts see for themselves that the window is over.
+		// An empty Why means that the request simply timed out. Hosts need not be told, because they can see that from
+		// the request's own expiry time.
 		return e.Request.Stem(), !e.Why.IsZero()
 	}
 	return "", false

@@ -26,8 +26,10 @@ import (
 type gathered struct {
 	newest     map[statement.HostName]api.HeardState
 	unanswered []string // the brokers that gave no answer
-	whole      bool     // keep all findings, instead of applying withEssentialFindings
-	older      bool     // some broker predates 0.3.0, so it may serve any host without keeping its state
+	whole      bool     // keep each host's full list of findings, instead of only counting the minor ones
+	// Older is true if some broker runs a release before 0.3.0, which does not keep host states. A host that nobody has
+	// heard from may then be connected to that broker.
+	older bool
 }
 
 func (g *gathered) add(states []api.HeardState) {
@@ -115,8 +117,8 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 	return g
 }
 
-// view returns a host's live status. It returns false if there is none, and the host's reports in the audit log are the
-// only source.
+// view returns a host's live status, as collected from the brokers. It returns false if the live status is unknown. The
+// caller must then rely on the host's reports in the audit log.
 func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	heard, has := g.newest[h.Name]
 	if g.heardWithin(h.Name, api.SilentAfter) {
@@ -132,7 +134,9 @@ func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
 		why = "it is not connected to any broker"
 	}
-	if h.Readiness != nil && h.Readiness.Mode == statement.Observing { // a stopping agent sends a readiness report, but no final state
+	// Prefer the audit log if it says that the host only observes. The live state may be out of date, because an agent
+	// that stops sends a readiness report but no final state.
+	if h.Readiness != nil && h.Readiness.Mode == statement.Observing {
 		state.Mode = statement.Observing
 	}
 	if len(g.unanswered) > 0 {
@@ -143,7 +147,7 @@ func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	return api.HostStateView{Host: h.Name, Silent: true, State: state}, true
 }
 
-// HostStates returns the live status of hosts as in api.HostStates, with minor findings reduced to a count.
+// HostStates collects the live status of the given hosts from all brokers. Minor findings are only counted, not listed.
 func (s *Server) HostStates(ctx context.Context, doc *policy.Document, hosts []*fsm.EnrolledHost) []api.HostStateView {
 	g := s.gather(ctx, doc, hosts, false)
 	return g.views(hosts)
@@ -175,7 +179,7 @@ func (s *Server) hostStatesAnswer(_ http.ResponseWriter, r *http.Request) (any, 
 		case !a.seesAllHosts():
 			err = a.refuseAllHosts()
 		case len(names) == 1:
-			_, err = a.hostPage() // refuses an unknown name
+			_, err = a.hostPage() // called only to get an error if the host does not exist
 		}
 		return err
 	}); err != nil {

@@ -107,7 +107,9 @@ func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 		events, grown, err := s.readEvents(next)
 		var again <-chan time.Time
 		end := next + uint64(len(events))
-		if err != nil { // wake all streams, which read the events themselves and log the error
+		// The events could not be read, so wake every stream. Each stream then tries to read them itself, and logs the
+		// error.
+		if err != nil {
 			_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { end = max(end, state.Index()) })
 			again = time.After(time.Second)
 		}
@@ -124,8 +126,8 @@ func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 	}
 }
 
-// audiences returns the hosts that each event may concern. That is all hosts if the event's request selects hosts by
-// label or is not in the state.
+// audiences returns the hosts to wake for each event. For an event about a request, those are the hosts that the
+// request names. All hosts are woken if the request selects hosts by label, or is no longer in the state.
 func (s *Server) audiences(ctx context.Context, events []event.Event) []audience {
 	found := make([]audience, len(events))
 	ofRequests := false
@@ -149,8 +151,9 @@ func (s *Server) audiences(ctx context.Context, events []event.Event) []audience
 	return found
 }
 
-// wake wakes the hosts concerned by the events in [w.next, end). An event without an entry in audiences wakes all
-// hosts. It does nothing if ctx has ended, because a new wakeHosts goroutine may have taken over.
+// wake wakes hosts' streams for the events in [w.next, end). audiences[i] says which hosts to wake for the i-th event;
+// if the slice is too short, the remaining events wake all hosts. It does nothing if ctx has ended, because a new
+// wakeHosts goroutine may have taken over.
 func (w *hostWaker) wake(ctx context.Context, audiences []audience, end uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

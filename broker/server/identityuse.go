@@ -10,8 +10,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostStreams maps each host's identity key to a channel of its newest stream. The channel receives the address of
-// another machine that uses the same key.
+// hostStreams tracks each host's newest open stream by the host's identity key, in order to detect cloned machines.
+// Each value is a channel. If another machine starts up with the same key, identityUse sends its address on that
+// channel.
 type hostStreams struct{ byIdentity sync.Map }
 
 func (h *hostStreams) add(identity statement.Key) (copyAt chan netip.Addr, remove func()) {
@@ -20,9 +21,11 @@ func (h *hostStreams) add(identity statement.Key) (copyAt chan netip.Addr, remov
 	return copyAt, func() { h.byIdentity.CompareAndDelete(identity, copyAt) }
 }
 
-// identityUse tells a starting agent whether a stream is already open with its identity key. Such a stream either
-// belongs to a cloned machine or is left over from before a power cut. identityUse ends it, and only a running machine
-// will reopen it.
+// identityUse helps a starting agent find out whether its machine is a clone. It reports whether a stream is already
+// open with the agent's identity key, and closes that stream.
+//
+// The stream may belong to another machine, or may be left over from before a power cut. Closing it tells the two cases
+// apart, because only a running machine will reconnect.
 func (s *Server) identityUse(_ http.ResponseWriter, r *http.Request) (any, error) {
 	identity, shown := hostKey(r)
 	from, err := netip.ParseAddrPort(r.RemoteAddr)

@@ -24,7 +24,7 @@ import (
 
 // Limits on the tunnels through which hosts fetch identity provider keys.
 const (
-	maxKeyPipes     = 128 // concurrent pipes; this also paces a fleet that fetches all at once
+	maxKeyPipes     = 128 // tunnels open at once; also spreads the load if all hosts fetch keys together
 	keyPipeWeight   = 20  // cost in a ratelimit.Limiter: a burst of 30 per host, then one every 2 s
 	keyPipeDialTime = 4 * time.Second
 	keyPipeLife     = 15 * time.Second
@@ -32,7 +32,8 @@ const (
 	maxFromProvider = 1 << 20  // bytes: certificates and a key set
 )
 
-// keyPipes counts the pipes that are open.
+// keyPipes limits the tunnels through which hosts fetch identity provider keys: how many are open at once, and how
+// often each host may open one.
 type keyPipes struct {
 	slots  *addressSlots
 	byHost ratelimit.Limiter
@@ -86,7 +87,8 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	go func() {
 		defer close(sent)
 		defer provider.Close()
-		_, _ = io.CopyN(provider, buffered, maxToProvider) // the host's TLS client detects truncation
+		// Errors can be ignored: if the data is cut short, the host's TLS connection to the provider fails.
+		_, _ = io.CopyN(provider, buffered, maxToProvider)
 	}()
 	_, _ = io.CopyN(host, provider, maxFromProvider)
 	host.Close()

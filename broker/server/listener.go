@@ -59,7 +59,9 @@ func (l *Listener) Raft() net.Listener { return l.raft }
 
 // Run accepts connections until ctx ends. When it returns, the port is free.
 func (l *Listener) Run(ctx context.Context) error {
-	closePort := sync.OnceFunc(func() { l.inner.Close() }) // a second Close would not wait for the first
+	// Use OnceFunc so that a second call waits until the port is really closed. A second call of Close itself could
+	// return while the first is still running.
+	closePort := sync.OnceFunc(func() { l.inner.Close() })
 	defer closePort()
 	defer context.AfterFunc(ctx, closePort)()
 
@@ -80,7 +82,9 @@ func (l *Listener) Run(ctx context.Context) error {
 		}
 		if accepted := l.connections.add(conn); accepted != nil {
 			go l.handshake(ctx, accepted)
-			runtime.Gosched() // yield, so that a burst waits in the kernel's backlog and not in the run queue ahead of Raft
+			// Yield before accepting more. A burst of connections then waits in the kernel's backlog, instead of
+			// becoming goroutines that compete with Raft for the CPU.
+			runtime.Gosched()
 		}
 	}
 }
@@ -115,7 +119,8 @@ func (l *Listener) handshake(ctx context.Context, conn *connection) {
 	to.put(ctx, secure)
 }
 
-// queue is a listener fed by a Listener.
+// queue is a net.Listener that hands out connections after Listener has accepted them and completed their TLS
+// handshake. There is one queue for HTTP and one for Raft.
 type queue struct {
 	address net.Addr
 	ready   chan net.Conn
@@ -132,7 +137,7 @@ func (q *queue) put(ctx context.Context, conn net.Conn) {
 	select {
 	case q.ready <- conn:
 		select {
-		case <-q.closed: // Close may already have emptied the backlog
+		case <-q.closed: // Close may have drained the backlog before conn was added, so drain it again
 			q.closeBacklog()
 		default:
 		}

@@ -58,8 +58,9 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 // waiting too.
 const loginGatherTimeout = 200 * time.Millisecond
 
-// loginRefusal returns why a host would refuse a login with a role, in the form that requesters may see. It does not
-// report a host as unreachable if a broker that might serve it has not responded.
+// loginRefusal predicts why a host would refuse a login with a role, leaving out details that requesters may not see.
+// It reports a host as unreachable only if all brokers responded, because the host might be connected to one that did
+// not.
 func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fsm.EnrolledHost,
 	role statement.RoleName, signIn *policy.SignIn) api.HostRefusal {
 	ctx, cancel := context.WithTimeout(ctx, loginGatherTimeout)

@@ -11,9 +11,9 @@ import (
 var passkeyRoutes = []string{"GET /v1/whoami", "GET /v1/inbox", "GET /v1/requests", "GET /v1/requests/{id}",
 	"GET /v1/grants", "GET /v1/grants/{id}", "GET /v1/unready/{id}", "GET /v1/hosts", "GET /v1/host-search",
 	"GET /v1/earlier/{id}", "GET /v1/early-ends",
-	"GET /v1/activity/{id}"} // shows a passkey session only the reports of a grant's end
+	"GET /v1/activity/{id}"} // for passkey sessions, this route returns only the reports that a grant has ended
 
-// byPasskey reports whether a passkey signed the read's session.
+// byPasskey reports whether the API call belongs to a session that the user opened with a passkey.
 func (e *signedRead) byPasskey() bool { return e.session != nil && e.session.Signers[0].ByPasskey() }
 
 // checkPasskeyRoute refuses any route that is not in passkeyRoutes.

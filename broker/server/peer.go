@@ -32,9 +32,11 @@ func (s *Server) peerIndex(_ http.ResponseWriter, r *http.Request) (any, error) 
 	return answer, err
 }
 
-// peerSum returns the hash chain's value at an index, with which another broker verifies events from any source. It
-// works without a leader, because the caller may have to catch up before a majority can elect one. That is safe because
-// the log contains only committed events.
+// peerSum returns the running hash of the audit log up to an index. Another broker uses it to verify events that it has
+// fetched from any source.
+//
+// It works without a leader, because the caller may have to catch up before a leader can be elected. That is safe
+// because the audit log contains only committed events.
 func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
 	of, _, err := number(r, "of")
 	if err != nil {

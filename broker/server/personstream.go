@@ -16,8 +16,8 @@ import (
 // as long as they remain auditors.
 type personReader struct {
 	read signedRead
-	// opened is when the signed read was verified. The stream may outlive that signature, but not the user's key or
-	// session.
+	// opened is when the call that opened the stream was verified. The call's signature only has to be recent at that
+	// time. The user's key or session must stay valid for as long as the stream is open.
 	opened  statement.Time
 	now     func() statement.Time
 	log     func(index uint64) ([][]byte, uint64, <-chan struct{}, error) // reads the audit log; set to Server.eventsOrKept
@@ -49,7 +49,8 @@ func (p *personReader) checkAccess(state *fsm.State) error {
 // openingFrames returns nil, because a user's stream starts with the first event.
 func (p *personReader) openingFrames(*fsm.State, uint64) []api.Frame { return nil }
 
-// canResume is always true, because a user's stream only replays events.
+// canResume always returns true. Unlike a host, a user cannot be sent a snapshot of the state, so their stream always
+// replays the events that they missed.
 func (p *personReader) canResume(uint64) bool { return true }
 
 // resumingFrames returns nil, because users see restores as ordinary events.
@@ -96,8 +97,8 @@ func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
 	return p.isRequester(state, stem)
 }
 
-// isActor reports whether the reader is the user whom an event names. For an SSO identity a matching name is not
-// enough: the event's signed message must also be their own.
+// isActor reports whether the user whom an event names is the user who reads this stream. If the reader is known only
+// through SSO, a matching name is not enough: the same SSO identity must also have signed the event's message.
 func (p *personReader) isActor(actor statement.Person, e event.Event) bool {
 	if actor != p.signer.Person || p.signer.Listed() {
 		return actor == p.signer.Person
@@ -107,8 +108,8 @@ func (p *personReader) isActor(actor statement.Person, e event.Event) bool {
 	return known && p.signer.Owns(signer)
 }
 
-// isRequester reports whether the user made a request. The state drops requests an hour after they end, so a stream
-// that resumes from further back may get errReadLog.
+// isRequester reports whether this stream's user made the given request. The state forgets a request an hour after it
+// ends. For an older request it may return errReadLog, which tells the caller to run readLog and try again.
 func (p *personReader) isRequester(state *fsm.State, stem broker.Stem) (bool, error) {
 	if p.requests[stem] {
 		return true, nil
@@ -129,8 +130,8 @@ func (p *personReader) addRequest(stem broker.Stem) {
 	p.requests[stem] = true
 }
 
-// readLog scans the audit log before the stream's first event for the user's own requests. It runs at most once for
-// each stream.
+// readLog finds the requests that the user made before this stream's first event, by scanning the audit log. It runs at
+// most once per stream.
 func (p *personReader) readLog(ctx context.Context) error {
 	p.logRead = true
 	for index := uint64(0); index < p.start && ctx.Err() == nil; {
@@ -159,12 +160,13 @@ func (p *personReader) readLeaf(leaf []byte) error {
 	return err
 }
 
-// streamedTo returns the user in whose stream an event belongs, and the request that it is about; either may be empty.
+// streamedTo says whose streams an event is sent to. It returns a user who gets the event, and a request whose
+// requester also gets it. Either may be empty.
 func streamedTo(e event.Event) (statement.Person, broker.Stem) {
 	subject := summary.SubjectOf(e)
 	switch e.(type) {
 	case *event.FactorReset, *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
-		return subject.Person, "" // the affected user, if there is one, and never the operator
+		return subject.Person, "" // send it to the affected user, if any, not to the operator who acted
 	case *event.EntryReviewed, *event.RenewalAsked, *event.FactorEnrolled, *event.StatementRefused, *event.EpochBegun,
 		*event.HostRemoved:
 		return subject.By, ""

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// poolRounds is how many times pool hosts are checked during the shortest silence setting of any pool.
+// poolRounds sets how often pool hosts are checked for lost contact. The interval is the shortest timeout
+// (Pool.Silence) of any pool, divided by poolRounds.
 const poolRounds = 10
 
 // silences records how long this leader has not heard from each pool host, by identity key.
@@ -62,7 +63,7 @@ func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause ti
 			break
 		}
 		for _, dropped := range some {
-			delete(now, dropped.Identity) // the host may enrol again before the next check
+			delete(now, dropped.Identity) // restart the timeout, in case the host enrols again before the next check
 		}
 	}
 	return now, shortest.Std() / poolRounds

@@ -9,7 +9,8 @@ import (
 // proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures, and when the current one
 // arrived.
 func (s *Server) proposals(a personRead) (any, error) {
-	// Whoever may block a user needs to see the proposal, because a block also covers the user's proposed keys.
+	// Anyone who may block users may also see the proposed revision. They need it because blocking a user must also
+	// block any keys that the proposal would add for that user.
 	mayBlock := a.doc.Blocker(a.person) || a.doc.MayBe(statement.Operator, a.person)
 	if !a.seesAllHosts() && !mayBlock {
 		return nil, broker.Refusef(broker.Denied, "ask a steward", "%s is not an operator, an auditor or a steward", a.person)
@@ -19,7 +20,9 @@ func (s *Server) proposals(a personRead) (any, error) {
 		answer.Waiting = &api.ProposalView{Proof: *p.Proof, By: p.By, At: p.At, Until: p.Until}
 	}
 	return afterUnlock(func() (any, error) {
-		if s.updateHistory(a.request.Context()) == nil { // ignore errors: stewards can sign without the arrival time
+		// If the history cannot be updated, leave out when the current revision arrived. Stewards do not need that in
+		// order to sign.
+		if s.updateHistory(a.request.Context()) == nil {
 			if revision, received := s.history.NewestRevision(); revision != 0 {
 				answer.Current = &api.RevisionTime{Revision: revision, Received: received}
 			}

@@ -33,8 +33,8 @@ const (
 	keysAskedEvery = time.Minute     // interval between such fetches after the burst
 )
 
-// Limits on SSO messages that wait for the provider's keys. While waiting, they occupy slots that non-SSO messages also
-// need.
+// A message whose SSO token has an unknown key waits while the identity provider's keys are fetched. These constants
+// limit that wait, because waiting messages count towards maxFiling and could crowd out messages that do not use SSO.
 const (
 	keysWaitTimeout = 2 * time.Second // shorter than a follower's timeout for the leader
 	maxKeysWaiters  = maxFiling / 4
@@ -255,7 +255,8 @@ func (p *providers) ask(from policy.KeySource, issued, now statement.Time) (*key
 	defer p.mu.Unlock()
 	source := p.source(from)
 	switch {
-	// The last fetch is newer than the token, so its key was withdrawn or never valid.
+	// The keys were last fetched after the token was issued, so fetching again cannot help. The token's key was either
+	// withdrawn or never valid.
 	case issued.Add(broker.MaxAhead) < source.fetchedAt:
 		return nil, nil
 	case source.running || now >= source.nextAt:

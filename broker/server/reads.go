@@ -20,7 +20,8 @@ type personRead struct {
 	state *fsm.State
 	doc   *policy.Document // the policy as it applies to this caller; see fsm.State.ChainFor
 	now   statement.Time
-	// Use this name only for policy lookups. Ownership is decided by the signer field.
+	// person is the caller's name, for looking them up in the policy. To decide whether a request is the caller's own,
+	// use signer instead, because different SSO identities can have the same name.
 	person  statement.Person
 	signer  fsm.Signer
 	request *http.Request

@@ -17,7 +17,7 @@ type Level string
 // The risk levels of a role.
 const (
 	High   Level = "high"   // root, or control of the fleet
-	Medium Level = "medium" // everything that some account or group can do
+	Medium Level = "medium" // broad access short of root, such as a shell in a shared account
 	Low    Level = "low"    // fixed commands, or the user's own account
 )
 

@@ -42,8 +42,9 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 	l.partialReview(below(path, "review"), role)
 }
 
-// untrustedOpeners warns if one identity provider could obtain a role alone, but is missing from the role's "trusts"
-// list. Check misses this case when the policy lists the provider's keys under more than one name.
+// untrustedOpeners warns if a compromised identity provider could obtain a role without anyone's help, and the role's
+// "trusts" list does not accept that risk. Document.Check normally refuses such a role. It misses the case where the
+// policy lists one provider's keys under several provider names.
 func (l *linter) untrustedOpeners(path []string, name statement.RoleName) {
 	providers := l.exposure.Providers(name)
 	for _, issuer := range slices.Sorted(maps.Keys(providers)) {
@@ -75,8 +76,8 @@ func (l *linter) partialReview(path []string, role policy.Role) {
 	}
 }
 
-// openersOf returns the identity providers that could obtain a role alone, sorted. Check requires them in the role's
-// "trusts" list.
+// openersOf returns, sorted, the identity providers that could obtain a role without anyone's help if they were
+// compromised. Document.Check requires the role to accept that risk by naming them in its "trusts" list.
 func openersOf(doc *policy.Document, name statement.RoleName) []statement.IssuerName {
 	exposure := doc.Exposure(name)
 	maps.DeleteFunc(exposure, func(_ statement.IssuerName, e policy.Exposure) bool { return !e.Opens })
@@ -138,8 +139,8 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 	}
 }
 
-// withoutSignInFactor warns of listed users who need SSO with MFA, but have no subject at any identity provider that
-// reports MFA.
+// withoutSignInFactor warns about users who cannot meet a role's requirement of an SSO login with MFA. A user listed in
+// the policy can meet it only if the policy has their subject (user ID) at an identity provider that reports MFA.
 func (l *linter) withoutSignInFactor(path []string, factor policy.FactorKind, names []policy.Name, what string) {
 	if factor != policy.SignInFactor {
 		return

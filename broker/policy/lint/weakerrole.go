@@ -40,7 +40,8 @@ func (g source) weaker(than source) bool {
 	return g.slots < than.slots || (g.slots == than.slots && than.factor.StrongerThan(g.factor))
 }
 
-// furtherOpener returns an issuer that could obtain this role alone but not the other role, or "".
+// furtherOpener returns an identity provider that, if compromised, could obtain g's role without help but could not
+// obtain the other role. It returns "" if there is none.
 func (g source) furtherOpener(than source) statement.IssuerName {
 	for _, issuer := range g.openers {
 		if !slices.Contains(than.openers, issuer) {

@@ -19,8 +19,11 @@ func Difference(old, new *policy.Document) []string {
 	return compare(old, new, inFull).lines
 }
 
-// ShortDifference is Difference for a terminal. Users who get the same right to a role share a line, and a new role's
-// default durations are left out. The summary accounts for every line except the expiry date.
+// ShortDifference is a compact form of Difference, for display in a terminal. Users who get the same right to a role
+// share a line, and a new role's default durations are left out.
+//
+// It also returns a summary, which names the changed roles and counts all other changes except the policy's new expiry
+// date.
 func ShortDifference(old, new *policy.Document) (lines, summary []string) {
 	c := compare(old, new, shortened)
 	for _, verb := range slices.Sorted(maps.Keys(c.roles)) {
@@ -337,8 +340,8 @@ func (c *changes) custodian(name policy.CustodianName, before, after statement.K
 	}
 }
 
-// formerOwner returns a remark if a custodian's key was a user's everyday key until now. That matters because such a
-// key has been on a machine that is online.
+// formerOwner returns a warning if a new break-glass key was a user's everyday key in the old revision. Break-glass
+// keys should be kept offline, but an everyday key has been on a machine that is online.
 func (c *changes) formerOwner(key statement.Key) string {
 	if person, held := c.old.KeyOwner(key); held {
 		return fmt.Sprintf("; until now %s used it for daily work", person)
@@ -353,7 +356,8 @@ func custodianQuorum(b *policy.Breakglass) string {
 	return fmt.Sprintf("%d of %d", b.Needed, len(b.Custodians))
 }
 
-// pins reports only newly pinned keys. The old revision's pins stay in force, so they are never reported as removed.
+// pins reports each operator key that gets a new list of valid host enrolments and removals (see policy.Pin). A list
+// stays in force even if later revisions omit it, so an omitted list is not reported as a change.
 func (c *changes) pins() {
 	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
 		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {

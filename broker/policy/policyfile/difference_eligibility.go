@@ -72,8 +72,8 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 	c.lines = append(c.lines, lost...)
 }
 
-// boundsOf returns the date and host limits on a user's right. If the user also has the right without limits, it
-// returns a single empty string, because the limits are then irrelevant.
+// boundsOf describes the dates and hosts to which a user's right to a role is limited, with one string per eligibility.
+// If the user also has the right without limits, the result is []string{""}, where "" means "no limit".
 func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[string][]string,
 	person string) []string {
 	_, free := slices.BinarySearch(c.members(d, names), person)
@@ -105,7 +105,8 @@ func membersInWords(d *policy.Document, names []policy.Name) []string {
 // space.
 func isSignedIn(member string) bool { return strings.Contains(member, " ") }
 
-// members caches membersInWords, because many roles have the same names.
+// members expands a list of user and group names with membersInWords. It caches the result, because many roles use the
+// same list.
 func (c *changes) members(d *policy.Document, names []policy.Name) []string {
 	asked := memberKey{d, list(names)}
 	people, known := c.memberCache[asked]

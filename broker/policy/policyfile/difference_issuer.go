@@ -55,8 +55,9 @@ func (c tokenChange) say(widens bool, format string, args ...any) {
 	c.addMarked(widens && !c.isNew, "%s %s", c.what, fmt.Sprintf(format, args...))
 }
 
-// value reports a change to a setting. The first argument is the message format for a new value, and the second is the
-// message for a removed setting. Any new value is marked as widening access, because it can admit different users.
+// value reports a change to one token setting. It prints a new value with the format argument, or prints the "gone"
+// message if the setting was removed. Every new value is marked as widening access, because it may let different users
+// in.
 func (c tokenChange) value(format, gone, before, after string) {
 	switch {
 	case before == after:
@@ -177,8 +178,9 @@ func (c *changes) machine(name statement.Person) {
 	t.lasts("its token was issued", before.Lasts, after.Lasts)
 }
 
-// subjects reports changes to a listed user's subject at each identity provider. Removing a subject also widens access:
-// its owner can still log in with SSO, and is then treated as a second, separate user.
+// subjects reports changes to a listed user's subject (their user ID) at each identity provider. Even removing a
+// subject is marked as widening access. The user can still log in with SSO, but that login is no longer linked to their
+// name in the policy, so they count as two users.
 func (c *changes) subjects(person statement.Person) {
 	before := c.old.People[person].Subjects
 	after := c.new.People[person].Subjects

@@ -120,8 +120,8 @@ func sudoCaller(role policy.Role) string {
 	return "the account " + string(role.SudoFrom)
 }
 
-// eligible reports a change to the role's list of eligible users and groups. A new role is skipped, because the lines
-// about each user already cover it.
+// eligible reports a change to the role's list of eligible users and groups. It reports nothing for a new role, because
+// changes.eligibility already names everyone who can now request it.
 func (c roleChange) eligible() {
 	if !c.isNew {
 		c.value("can be requested by %s", "cannot be requested by anyone", describeEligible)
@@ -208,7 +208,8 @@ func describeOpeningKeys(d *policy.Document, r policy.Role) string {
 	switch {
 	case !r.NeedsNoApproval():
 		return ""
-	// These requesters must be workload identities, because Check allows no SSO group in such a role.
+	// signedInNames finds both SSO groups and workload identities. Here it can only find workload identities, because
+	// Document.Check allows no SSO group in a role that needs a touch of a security key.
 	case r.NeedsTouch() && len(signedInNames(d, r.RequesterNames(), "")) > 0:
 		return "a workload identity's token, or a user's security key with a touch"
 	case r.NeedsTouch():

@@ -29,7 +29,7 @@ type Editor struct {
 type replacement struct {
 	span
 	text   string
-	within span // the list, mapping or pair whose nodes become stale
+	within span // within is the enclosing list, mapping or pair. Its parsed nodes are out of date until the change is applied.
 }
 
 // span is the bytes text[start:end].

@@ -55,8 +55,8 @@ func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName
 	return slices.Compact(replaced)
 }
 
-// appendCopies expands a group's eligibility item into one item per user, with the same dates, and appends their text.
-// It skips users whom the list already covers.
+// appendCopies copies a group's item in an eligibility list once for each user, and appends the copies as YAML. For
+// example, {who: dba, until: X} becomes {who: alice, until: X}. It skips users whom the list already covers.
 func (e *Editor) appendCopies(copies []string, item ast.Node, people []statement.Person, list []ast.Node) []string {
 	whole := e.spanOf(item)
 	name := e.spanOf(nameOf(item))

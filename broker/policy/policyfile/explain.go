@@ -188,7 +188,8 @@ func ShortSelector(s policy.Selector) string {
 	return strings.Join(words, ",")
 }
 
-// isPreapproved reports whether the role's active list covers the user on q.Host, or on every host if q.Host is empty.
+// isPreapproved reports whether the user can get the role without approval, because they are on its "active" list. That
+// entry must apply to q.Host, or to all of the role's hosts if q.Host is empty.
 func (q Query) isPreapproved() bool {
 	now := statement.TimeOf(q.Now)
 	return q.Policy.ActiveEverywhere(q.Person, q.Name, now) ||

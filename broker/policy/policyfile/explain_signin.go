@@ -61,7 +61,8 @@ func (q Query) isMachine() bool {
 	return is
 }
 
-// eligibleGroups returns the directory groups in the user's SSO session that are eligible without date or host limits.
+// eligibleGroups returns the user's SSO groups that make them eligible for the role. It ignores groups that are
+// eligible only for certain dates or hosts.
 func (q Query) eligibleGroups() []policy.Name {
 	if s := q.Policy.SignInOf(q.Person).Among(q.Role().Eligible); s != nil {
 		return s.Groups
@@ -84,9 +85,11 @@ func (q Query) approversOf(names []policy.Name) string {
 	return list(slices.Concat(texts(people), each("members of ", policy.DirectoryGroups(names))))
 }
 
-// Supposing returns the query for a user whose token is not available. It assumes that they have just logged in at the
-// identity provider that the role needs, are in the given directory groups, and used MFA if the provider reports MFA.
-// If SignIn.Of rejects that assumption, the query has no SSO session.
+// Supposing returns a copy of the query with a made-up SSO login, for use when the user's real token is not available.
+// It assumes that the user has just logged in at the identity provider that the role needs, and is in the given groups.
+// It also assumes MFA if that provider reports MFA.
+//
+// If the user could not have such a login (see SignIn.Of), the returned query has no SSO login.
 func (q Query) Supposing(groups []policy.Name) Query {
 	doc := q.Policy.As(nil)
 	role := q.Role()

@@ -39,8 +39,8 @@ func IndirectExposures(doc *policy.Document, name statement.RoleName, now statem
 	return all
 }
 
-// sharedAccess describes the worst that a holder of the second role can do with the first role's accounts and groups,
-// or returns "".
+// sharedAccess describes how a holder of the "other" role could get some of the access that the first role gives, such
+// as "log in as postgres". It returns only the most dangerous way, or "" if there is none.
 func sharedAccess(role, other policy.Role) string {
 	if lint.GivesRoot(other) {
 		return "become root"
@@ -59,8 +59,9 @@ func sharedAccess(role, other policy.Role) string {
 	return when(len(shared) > 0, "act as a member of "+list(shared))
 }
 
-// usesSSOAccounts reports whether a role gives access or privileges to the personal accounts of SSO users. A token can
-// claim such an account, but never a listed user's.
+// usesSSOAccounts reports whether a role gives logins or privileges to the personal Unix accounts of SSO users. That
+// matters because a compromised identity provider can name such an account in a token. It cannot name the account of a
+// user who is listed in the policy.
 func usesSSOAccounts(role policy.Role) bool {
 	usesOwn := role.OwnAccount != policy.OwnAccountNone || len(role.Groups) > 0 || (len(role.Sudo) > 0 && role.SudoFrom == "")
 	return usesOwn && len(policy.DirectoryGroups(role.AskerNames())) > 0

@@ -31,8 +31,9 @@ type OperatorLine struct {
 	rank      int
 }
 
-// OperatorLines summarises OperatorExposures, worst first, with each sentence appearing once. Sentences about a
-// security key omit whatever the same user's ordinary keys could also do.
+// OperatorLines describes what an attacker could do with each operator's stolen key, worst first. Operators to whom the
+// same sentence applies share one line. For a security key, it describes only what goes beyond the same operator's
+// ordinary keys.
 func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLine) {
 	keyFiles := map[statement.Person]exposure.OperatorKey{}
 	for _, o := range exposure.Of(doc, now).OperatorKeys() {
@@ -43,15 +44,18 @@ func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLi
 				lines = append(lines, OperatorLine{[]statement.Person{o.Person}, sentence, rank})
 			}
 		}
-		keyFiles[o.Person] = o // OperatorKeys lists a user's key files before their security keys
+		// Remember this entry, so that the user's security keys are compared with it. OperatorKeys lists ordinary key
+		// files first.
+		keyFiles[o.Person] = o
 	}
 	slices.SortStableFunc(lines, func(a, b OperatorLine) int { return a.rank - b.rank })
 	return lines
 }
 
-// operatorKeyTexts describes what a stolen key could do that the same user's weaker key could not. The weaker key may
-// be the zero value. Each kind of sentence has a fixed index in the result, worst first, and is "" if it does not
-// apply.
+// operatorKeyTexts describes what an attacker could do with the stolen key o. It leaves out what they could also do
+// with the same user's weaker key; pass the zero value to leave out nothing.
+//
+// Each kind of sentence has a fixed index in the result, worst first. A sentence that does not apply is "".
 func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []string {
 	could := func(joint string, actions ...string) string {
 		key := "any stolen key"

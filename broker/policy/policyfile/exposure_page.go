@@ -10,14 +10,17 @@ import (
 
 // PageExposure is what a compromised mobile approval server could do to one role. `policy check` prints it with -o json.
 type PageExposure struct {
-	Role      statement.RoleName     `json:"role"`
-	Approvals int                    `json:"approvals"`  // how many approvals the role needs
-	Passkeys  int                    `json:"passkeys"`   // how many approvals the role accepts by passkey
-	OpensWith []statement.IssuerName `json:"opens_with"` // providers that could obtain the role only with the server's help
-	Lines     []string               `json:"says"`       // sentences about the approvals that the server could give
+	Role      statement.RoleName `json:"role"`
+	Approvals int                `json:"approvals"` // how many approvals the role needs
+	Passkeys  int                `json:"passkeys"`  // how many approvals the role accepts by passkey
+	// OpensWith lists the identity providers that could not obtain the role alone, but could if the mobile approval
+	// server were compromised too.
+	OpensWith []statement.IssuerName `json:"opens_with"`
+	Lines     []string               `json:"says"` // sentences about the approvals that the server could give
 
-	Approves int  `json:"approves"` // how many approvals the server could give with the listed passkeys
-	Revokes  bool `json:"revokes"`  // the server could deny or revoke as a user who has a passkey
+	Approves int `json:"approves"` // how many approvals the server could give with the listed passkeys
+	// Revokes is true if the server could deny requests or revoke grants by impersonating a user who has a passkey.
+	Revokes bool `json:"revokes"`
 }
 
 const pageCould = "a compromised mobile approval server could "

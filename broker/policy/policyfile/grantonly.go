@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// NewlyGrantOnly describes the accounts that a revision may make grant-only on a host, and the consequences. It has no
-// list of hosts, so it compares selectors. It returns nothing for the first policy, because no host enforces yet.
+// NewlyGrantOnly describes the accounts that may start to require a grant under the new revision, and the consequences.
+// It does not know which hosts exist, so it compares the roles' host selectors instead. It returns nothing for the
+// first policy, because no host enforces a policy yet.
 func NewlyGrantOnly(old, new *policy.Document) []string {
 	if old == nil || len(old.People) == 0 {
 		return nil

@@ -19,7 +19,8 @@ func (r *reader) hostAddresses(n ast.Node) map[statement.HostName][]string {
 
 // SetHostAddresses replaces a host's entry in host_addresses. Without addresses it removes the entry.
 func (e *Editor) SetHostAddresses(current *policy.Document, name statement.HostName, addresses []string) {
-	// Copy in the current addresses first, because a file that has host_addresses no longer inherits them.
+	// A file without host_addresses inherits them from the current revision (see File.Inherit). Adding the key ends
+	// that, so first copy in all current addresses, or the other hosts would lose theirs.
 	if e.find("host_addresses") == nil {
 		for _, host := range keysOfBoth(current.HostAddresses, nil) {
 			e.Set(flowList(signed, current.HostAddresses[host]), "host_addresses", string(host))

@@ -16,7 +16,8 @@ func (f File) Next(chain policy.Chain, expires statement.Time) policy.Document {
 	return chain.Next(f.Document, expires)
 }
 
-// Inherit fills in host_labels and host_addresses if the file lacks them, because commands change them without policy.yaml.
+// Inherit copies host_labels and host_addresses from an earlier revision if the file does not have those keys. pim-ssh
+// commands can change both without editing policy.yaml, and publishing the file must not undo their changes.
 func (f *File) Inherit(from *policy.Document) {
 	if !f.HasHostLabels {
 		f.Document.HostLabels = from.HostLabels
@@ -87,8 +88,8 @@ func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 	e.change(e.find("host_labels"), hasNoHosts, added...)
 }
 
-// hostLabels reports label changes, with one line for all hosts that have the same change. Every host is named, so that
-// one host's change cannot be hidden among many.
+// hostLabels reports changes to hosts' labels. Hosts with the same change share one line. The list of hosts is never
+// abbreviated, so that nobody can slip an extra host into a large change unnoticed.
 func (c *changes) hostLabels() {
 	before := c.old.LabelsByHost()
 	after := c.new.LabelsByHost()

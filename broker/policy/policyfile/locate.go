@@ -63,8 +63,9 @@ func placeOfValue(pair *ast.MappingValueNode) yamlfile.Place {
 	return yamlfile.PlaceOf(pair.Key)
 }
 
-// The functions below match a list item against one step of a path. A step can be the item's text, an SSH key without
-// its comment, the account of a sudo rule, or the String of any other value.
+// The functions below find the YAML list item that a policy.Problem's path refers to. A path identifies an item by its
+// content, not by its index. Depending on the list, that is the item's text, an SSH key without its comment, a sudo
+// rule's account, or the result of the parsed value's String method.
 
 func sameText(item ast.Node, member string) bool {
 	text, is := item.(*ast.StringNode)
@@ -94,8 +95,8 @@ func sameFallback(item ast.Node, member string) bool {
 	return describe(item, (*reader).fallback) == member
 }
 
-// describe parses a mapping again and returns the result's String. It ignores errors, which the first pass has already
-// reported.
+// describe parses a YAML mapping with read(), and returns the value as text so that it can be compared with a step of a
+// problem's path. It ignores parse errors, because they were reported when the file was first read.
 func describe[T fmt.Stringer](item ast.Node, read func(*reader, ast.Node) T) string {
 	if _, is := item.(*ast.MappingNode); !is {
 		return ""

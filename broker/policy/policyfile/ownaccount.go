@@ -86,8 +86,8 @@ func (c *changes) listedKeysOnly() {
 	}
 }
 
-// NewlyRefused describes the logins that listed_keys_only may start to refuse when doc becomes the next revision. It
-// has no list of hosts, so it compares selectors.
+// NewlyRefused describes the SSH logins that hosts may start to refuse because of listed_keys_only, once doc becomes
+// the next revision. It does not know which hosts exist, so it compares the old and new host selectors instead.
 func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
 	only := doc.ListedKeysOnly
 	old := before.Current()

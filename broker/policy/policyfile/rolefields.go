@@ -20,7 +20,9 @@ type roleField struct {
 	required    bool
 	people      string // the YAML key, possibly nested, under which this field lists users and groups; "" if none
 	onlyBrokers bool   // hosts cannot enforce this field
-	forHosts    bool   // the field is about hosts, so admin roles do not require, default or explain it
+	// forHosts marks a field that only matters for access to hosts. In a role that makes its holder an operator or
+	// auditor, the field is not required, gets no default and is not explained.
+	forHosts bool
 
 	read func(r *reader, value ast.Node, into *policy.Role)
 	// Complete sets the field's defaults once all keys have been read. The YAML node may be nil.
@@ -125,13 +127,13 @@ var roleFields = []roleField{
 		explain:  Query.offline,
 	},
 	{
-		key: "active", people: "active", // the "eligible" entry reports changes to this field
+		key: "active", people: "active", // no diff function: changes are reported together with "eligible"
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Active = r.active(n) },
 		write:   style.active,
 		explain: Query.active,
 	},
 	{
-		key: "fallback", people: "from", // the "approvals" entry also explains this field
+		key: "fallback", people: "from", // no explain function: it is explained together with "approvals"
 		read: func(r *reader, n ast.Node, role *policy.Role) {
 			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
 		},
@@ -160,13 +162,13 @@ var roleFields = []roleField{
 		},
 	},
 	roleFlag{
-		key:       "approver_reason", // the "reason" entry also explains this field
+		key:       "approver_reason", // no explanation here: it is explained together with "reason"
 		value:     func(r *policy.Role) *bool { return &r.ApproverReason },
 		turnedOn:  "now requires a reason from each approver",
 		turnedOff: "no longer requires a reason from approvers",
 	}.field(),
 	roleFlag{
-		key:       "emergency", // the "approvals" entry also explains this field
+		key:       "emergency", // no explanation here: it is explained together with "approvals"
 		value:     func(r *policy.Role) *bool { return &r.Emergency },
 		turnedOn:  "is now an emergency role: it is granted immediately, raises an alert, and is reviewed afterwards",
 		turnedOff: "is no longer an emergency role",
@@ -325,7 +327,8 @@ func fieldsInOrder(keys []string) []roleField {
 	return slices.SortedStableFunc(slices.Values(roleFields), func(a, b roleField) int { return rank(a) - rank(b) })
 }
 
-// namesPeople reports whether a key of a role, at any depth, holds a list of users and groups.
+// namesPeople reports whether a YAML key inside a role holds a list of users and groups. The key may be nested, like
+// "from" under "approvals".
 func namesPeople(key string) bool {
 	return key != "" && slices.ContainsFunc(roleFields, func(f roleField) bool { return f.people == key })
 }
@@ -334,7 +337,7 @@ func namesPeople(key string) bool {
 type roleFlag struct {
 	key                 string
 	value               func(*policy.Role) *bool
-	turnedOn, turnedOff string // the text after the role's name in a Difference
+	turnedOn, turnedOff string // what Difference prints after the role's name when the flag changes
 	explanation         string // shown by Query.Rules if the flag is set; "" if another entry explains the flag
 }
 

@@ -22,8 +22,9 @@ type SignIn struct {
 	SecondFactor bool
 }
 
-// Of returns the session with its issuer filled in, or an error if the user cannot have such a session. Workload
-// identities and directory users always get a session.
+// Of checks that the user could have the assumed SSO session s, and returns s with its identity provider filled in.
+// Workload identities and users whom the policy does not list cannot act without SSO, so they get a session even if s
+// is zero.
 func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error) {
 	if m, is := doc.Machines[person]; is {
 		if len(s.Groups) > 0 || s.SecondFactor || cmp.Or(s.Issuer, m.Issuer) != m.Issuer {
@@ -68,7 +69,8 @@ func firstIssuerOf(entry policy.PersonEntry) statement.IssuerName {
 	return ""
 }
 
-// check refuses a session that the issuer's tokens could not express, such as groups without a groups claim.
+// check refuses an assumed SSO session that could not occur with the identity provider's settings. For example, a
+// session cannot have groups if the policy names no groups claim for the provider.
 func (s SignIn) check(doc *policy.Document) error {
 	issuer := doc.Issuers[s.Issuer]
 	switch {
@@ -104,8 +106,8 @@ func (s *scenarios) signIn(n ast.Node) SignIn {
 	return one
 }
 
-// checkSigner reports an error if the user cannot have the given SSO session or kind of key. It returns the session
-// with its issuer filled in.
+// checkSigner checks that a user in a scenario could really sign with the given kind of key and SSO session, and
+// reports an error if not. It returns the session with its identity provider filled in.
 func (s *scenarios) checkSigner(n ast.Node, person statement.Person, key KeyKind, given SignIn) SignIn {
 	if person == "" { // the invalid user has already been reported
 		return given

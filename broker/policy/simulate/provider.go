@@ -45,8 +45,8 @@ func withThrowAwayKey(issuers map[statement.IssuerName]policy.Issuer) map[statem
 	return issuers
 }
 
-// signedIn fills in the user of a message head. If the scenario has an SSO session, it adds the token that the identity
-// provider would issue for the key.
+// signedIn sets the user in the header of a simulated message. If the scenario gives the user an SSO session, it also
+// adds a token like the one that the identity provider would issue for the signing key.
 func (d *deployment) signedIn(h statement.Head, person statement.Person, s policyfile.SignIn, key ssh.Signer) (statement.Head, error) {
 	h.Person = person
 	if s.Issuer == "" {
@@ -73,8 +73,9 @@ func (d *deployment) signedIn(h statement.Head, person statement.Person, s polic
 	return h, err
 }
 
-// claims returns the claims of a simulated token. A nested claim's path is used as a flat name. If two settings name
-// the same claim, the later assignment wins.
+// claims returns the claims of a simulated SSO token. It builds no nested JSON: a claim with the path "a.b" is stored
+// under the top-level key "a.b". If two of the provider's settings name the same claim, the value that is assigned last
+// below wins.
 func (d *deployment) claims(h statement.Head, s policyfile.SignIn, commitment string) map[string]any {
 	issuer := d.doc.Issuers[s.Issuer]
 	claims := map[string]any{"sub": "simulated " + string(h.Person)}

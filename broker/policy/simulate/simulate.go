@@ -147,7 +147,7 @@ func advance(state *fsm.State, at statement.Time) {
 		command.Starts = append(command.Starts, event.StartCheck{Grant: start.Grant,
 			Checks: broker.ProposerChecks{Hours: within, Local: local}})
 	}
-	_, _ = evolve(state, command) // a tick without a digest is never refused
+	_, _ = evolve(state, command) // cannot fail: a tick is refused only over its state digest, and this tick has none
 }
 
 // fillResult sets the outcome of a request. A grant counts only if each of its hosts accepts it. Users' scenario files

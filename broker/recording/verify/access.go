@@ -25,10 +25,13 @@ type Input struct {
 	ID    string       // g-… for a grant, or e-N@HOST for a break-glass session
 	Chain policy.Chain // includes the identity provider keys that the caller fetched itself
 
-	// Events come from the audit log, in order. They must include the request, decisions and opening of the grant and
-	// of its extensions, and the ProviderKeysChanged events that their SSO tokens need. For each host they must include
-	// its enrolments, its removal, and all its reports from the last one before the grant to the first one after it.
-	// Other events do no harm.
+	// Events are events from the audit log, in order. Extra events do no harm.
+	//
+	// For the grant and each extension, they must include the request, the decisions and the GrantOpened event. They
+	// must also include the ProviderKeysChanged events that are needed to verify SSO tokens in those.
+	//
+	// For each host, they must include its enrolments and removal. They must also include all its reports during the
+	// grant, plus the one before and the one after.
 	Events []event.Event
 
 	Listed   []Listed              // recordings that stores claim to have; the audit log may name more
@@ -41,10 +44,12 @@ type Input struct {
 	Adopted  Adoptions      // when each policy revision was adopted; required if NeedsAdoptions is true
 	Now      statement.Time // the current time, or when the events and chunks were copied
 
-	// LastRevisions maps the ID of a label-based grant to the last policy revision in the grant's window. Without an
-	// entry, all revisions are considered.
+	// LastRevisions applies to grants that select hosts by label. It maps a grant's ID to the last policy revision that
+	// was in force during the grant, so that later revisions are ignored. For a grant that is not in the map, all
+	// revisions are considered.
 	LastRevisions map[string]uint64
-	// LoggedUnder is optional, and is passed on as hostverify.Trust.LoggedUnder.
+	// LoggedUnder maps the hash of a host enrolment or removal to the policy revision that was in force when it was
+	// logged. It is optional; see hostverify.Trust.LoggedUnder.
 	LoggedUnder map[statement.Hash]uint64
 
 	// VerifiedUpTo is optional. It returns the time up to which a machine's reports are verified, or zero if the
@@ -81,7 +86,7 @@ type Access struct {
 	breakglass string // the ID of a break-glass session; empty for a grant
 	now        statement.Time
 	hosts      []statement.HostName
-	machines   []*machine       // machines that could have honoured the grant, sorted by name and age
+	machines   []*machine       // machines on which the grant could have been used, sorted by name and age
 	limits     []verdict.Reason // shortcomings of the input, which affect the verdict but have no Remark
 }
 
@@ -110,7 +115,8 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	for _, reporter := range account.Reporters() {
 		a.machines = append(a.machines, a.machineOf(reporter))
 		name := reporter.Host.Name()
-		// A machine that took over a host's name cannot vouch for the previous machine.
+		// If several machines have had this host name, use only the oldest. A replacement machine's reports say nothing
+		// about whether its predecessor's reports are complete.
 		_, isReplacement := a.VerifiedUpTo[name]
 		if l.in.VerifiedUpTo != nil && !isReplacement {
 			a.VerifiedUpTo[name] = l.in.VerifiedUpTo(reporter)
@@ -149,8 +155,8 @@ func (a *Access) tellGaps(account hostverify.Account) {
 	}
 }
 
-// readBreakglassSession reads the users and policy revision of a break-glass session from the host's report. It adds a remark if
-// the host only reported a gap in its own log.
+// readBreakglassSession sets a.Who and a.revision from the host's report that the break-glass session began. Hosts use
+// the same kind of report to say that part of their local session log is missing. In that case it adds a remark.
 func (a *Access) readBreakglassSession() {
 	for _, m := range a.machines {
 		for _, r := range m.reports {
@@ -161,7 +167,9 @@ func (a *Access) readBreakglassSession() {
 				}
 				a.Who = cmp.Or(strings.Join(names, ", "), string(r.Account))
 				a.revision = r.Policy.Revision
-				if summary.BreakglassKind(r.Report) == summary.ByGap { // hosts never report an end for a gap, so it is not "running"
+				// This report is about a gap in the host's log, not a real session. No end will ever be reported, so
+				// remove the remark that the session is still running.
+				if summary.BreakglassKind(r.Report) == summary.ByGap {
 					a.Remarks = slices.DeleteFunc(a.Remarks, func(r Remark) bool { return r.Kind == Running })
 					a.remark(Remark{Host: m.Name, Until: r.At}.saying(Gap,
 						"%s reports a gap in its own log of break-glass and console sessions: %s", m.Name, strings.Join(r.Items, "; ")))
@@ -188,9 +196,12 @@ func hostsToJudge(account hostverify.Account, listed []Listed, only statement.Ho
 // Hosts returns the hosts that the verdict depends on, sorted.
 func (a *Access) Hosts() []statement.HostName { return slices.Clone(a.hosts) }
 
-// IsRecorded reports whether the access has recordings or may have needed them. It is false only if the access is
-// proven, has no recording, and no policy revision in force at the time required one. Even an unrecorded role can have
-// recordings, because a sudo run is recorded if another of the user's grants requires it.
+// IsRecorded reports whether the access has session recordings, or may have been required to have them. It returns
+// false only if the audit log proves the access, there is no recording, and no policy revision at the time required
+// one.
+//
+// Even a role that does not require recording can have recordings, because a sudo run is recorded if another of the
+// user's grants requires it.
 func (a *Access) IsRecorded() bool {
 	if a.From == 0 || len(a.Recordings) > 0 {
 		return true
@@ -198,7 +209,9 @@ func (a *Access) IsRecorded() bool {
 
 	last := a.chain.Ref().Revision
 	if !slices.ContainsFunc(a.Remarks, func(r Remark) bool { return r.Kind.IsFault() || r.Kind == Running }) {
-		last = a.revision // the hosts' reports are complete, so they name every revision that applied
+		// No host report is missing, and each names the policy revision that its host was using. Revisions after the
+		// newest of those can therefore be ignored.
+		last = a.revision
 		for _, m := range a.machines {
 			for _, r := range m.reports {
 				if a.isAbout(r) {
@@ -221,7 +234,7 @@ func (a *Access) IsRecorded() bool {
 }
 
 // IsByLabel reports whether the grant selects hosts by label instead of by name. No signed message lists the hosts of
-// such a grant, so brokers could hide a whole host without causing a remark.
+// such a grant, so verification would not notice if brokers hid everything about one host.
 func (a *Access) IsByLabel() bool { return a.Grant != nil && a.Grant.HasOpenHosts() }
 
 // isAbout reports whether a host's report concerns this grant or break-glass session.

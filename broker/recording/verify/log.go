@@ -118,8 +118,9 @@ func (l *Log) addReport(e *event.HostReported) {
 	}
 }
 
-// tellForgeries adds a remark for each forged report about the access. It also adds one for each forged enrolment of a
-// host that the access may cover. Other forged reports show only as gaps in the sequence numbers.
+// tellForgeries adds a remark for each forged message that is relevant to the access: a report about it, or the
+// enrolment of a host that it may cover. Forged reports about anything else are ignored, so at most they show up as
+// missing reports.
 func (l *Log) tellForgeries(a *Access) {
 	for _, f := range l.forgeries {
 		if (f.report != nil && a.isAbout(placed{Report: *f.report})) ||

@@ -115,8 +115,9 @@ func (r *reader) step(s Step) {
 	}
 }
 
-// takeNumber checks and delivers the chunks that have the next chunk number. There are several only if the host's own
-// key signed conflicting versions, so all of them are played.
+// takeNumber checks the next chunk of the recording and passes it to the callback. The twins argument normally holds
+// one chunk. It holds several if the host signed different chunks with the same number. Each has a valid signature, so
+// all of them are passed on.
 func (r *reader) takeNumber(twins []piece) {
 	h := twins[0].Header
 	about := r.aboutPieces(h.Number, h.Number, h.Until)
@@ -284,7 +285,9 @@ func (r *reader) tellLocked() {
 
 func (r *reader) tellMissing(about Remark, more string) {
 	pieces, are := numbered("chunk", about.First, about.Last)
-	sealed := about.From // the earliest time at which the last missing chunk can have been sealed
+	// Find the earliest time at which the host can have written the last missing chunk. That time decides whether
+	// brokers were allowed to delete the chunks.
+	sealed := about.From
 	for _, report := range r.rec.anchors {
 		if report.Anchor.Pieces < about.Last {
 			sealed = max(sealed, report.At)

@@ -18,11 +18,12 @@ type Recording struct {
 	Account statement.Account `json:"account"`
 	Command string            `json:"command,omitzero"` // the sudo command, according to the audit log
 
-	// Under is the grant that the recording is signed and stored under, if that differs from the grant that allowed the
-	// session.
+	// Under is set if the host filed the recording under a different grant from the one that allowed the session. It is
+	// the ID of that other grant.
 	Under string `json:"recorded_under,omitzero"`
-	// AllowedBy is the grant that allowed a sudo run. It is set only if the recording has a hash in the audit log. The
-	// recording belongs to this grant even if it is stored under another.
+	// AllowedBy is the ID of the grant that allowed the recorded sudo run. The recording should be shown with that
+	// grant, even if the host filed it under another. AllowedBy is empty unless the audit log has a hash of the
+	// recording.
 	AllowedBy string `json:"-"`
 
 	machines []*machine // the machines that may have signed the chunks
@@ -85,7 +86,9 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 			}
 			rec.addSession(m, opened)
 		}
-		rec.AllowedBy = "" // without a hash in the audit log, no other grant would find this recording
+		// Keep the recording with this grant, even if another grant allowed it. The other grant could find it only
+		// through a hash in the audit log, and there is none.
+		rec.AllowedBy = ""
 		a.Recordings = append(a.Recordings, rec)
 	}
 }
@@ -132,13 +135,15 @@ func (rec *Recording) newestAnchor() (newest statement.Anchor, by placed) {
 func (rec *Recording) Overlaps(since, until statement.Time) bool {
 	anchor, report := rec.newestAnchor()
 	ended := report.At
-	if anchor.Gaps > 0 { // a process that outlived the recorder may have run until the access ended
+	// A gap may mean that a process kept running after recording stopped. Assume that it ran until the access ended.
+	if anchor.Gaps > 0 {
 		ended = max(ended, cmp.Or(rec.until, since))
 	}
 	return !(anchor.Last && ended < since) && (until == 0 || rec.Began < until || len(rec.anchors) == 0)
 }
 
-// recipients returns the encryption keys of every policy revision that the host may have used during a recording.
+// recipients returns the public keys for which a recording may have been encrypted. It collects them from every policy
+// revision that the host may have used while recording.
 func (a *Access) recipients(rec *Recording) (all []string) {
 	_, newest := rec.newestAnchor()
 	last := cmp.Or(newest.Policy.Revision, a.chain.Ref().Revision)

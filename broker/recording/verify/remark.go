@@ -14,7 +14,7 @@ const (
 	Unapproved     Kind = "unapproved"      // the signed messages do not prove the grant
 	OutsideGrant   Kind = "outside-grant"   // a host, account or time that the grant does not cover
 	Forged         Kind = "forged"          // an enrolment, report or chunk that the right key did not sign
-	Unconfirmed    Kind = "unconfirmed"     // an enrolment that may be genuine, but that brokers could have made up
+	Unconfirmed    Kind = "unconfirmed"     // a host's enrolment cannot be verified, so brokers could have made it up
 	ReportsMissing Kind = "reports-missing" // host reports are missing, so whole sessions may be too
 	Summed         Kind = "summed"          // a host reported only session totals, which could hide an unrecorded session
 	Unrecorded     Kind = "unrecorded"      // a session without a recording

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// placed is a host's report with its position in a batch. All reports in a batch share its sequence number. The
-// position is 0 for a report that was sent alone.
+// placed is a host's report, together with its position in the batch in which the host sent it. The position is needed
+// for ordering, because all reports in a batch have the same sequence number. It is 0 for a report that was sent alone.
 type placed struct {
 	statement.Report
 	place int
@@ -46,8 +46,9 @@ func (a *Access) machineOf(from hostverify.Reporter) *machine {
 		m.reports = append(m.reports, placed{r.Body(), r.Place()})
 	}
 
-	// Hosts up to 0.3.0 open and record a session under whichever of its grants ends first. Only the report of a sudo
-	// command names the grant that allowed it.
+	// A session belongs to this grant if it was opened under the grant, or if the grant allowed a sudo command in it.
+	// The second case is for hosts up to release 0.3.0. If several grants apply, they file the session under the one
+	// that ends first, and only the command's report names the right grant.
 	for _, r := range m.reports {
 		switch {
 		case a.Grant == nil || !a.isAbout(r) || r.Session == "":
@@ -61,7 +62,8 @@ func (a *Access) machineOf(from hostverify.Reporter) *machine {
 	return m
 }
 
-// isInOwnSession reports whether a report is about a session that the access allowed, whichever grant it names.
+// isInOwnSession reports whether a report is about a session that belongs to the access being verified. That can be
+// true even if the report names a different grant.
 func (m *machine) isInOwnSession(r placed) bool {
 	if r.What != statement.SessionOpened {
 		r = m.sessionOf(r)
@@ -128,15 +130,16 @@ func (a *Access) recordsUnder(ref statement.PolicyRef) bool {
 	return a.Grant != nil && a.chain.Until(ref.Revision).Current().Roles[a.Grant.Role].Record != policy.RecordNone
 }
 
-// hasSudoAt reports whether a recorded sudo run began at about a time. After a restart the agent reports a command
-// without its session.
+// hasSudoAt reports whether a recording of a sudo run began within reportDelay of the given time. It is used to match a
+// command to its recording if the report has no session ID, as happens after the agent restarts.
 func (a *Access) hasSudoAt(m *machine, at statement.Time) bool {
 	return slices.ContainsFunc(a.Recordings, func(rec *Recording) bool {
 		return rec.Host == m.Name && rec.Service != serviceLogin && rec.Began >= at.Add(-reportDelay) && rec.Began <= at.Add(reportDelay)
 	})
 }
 
-// countRecordings counts the recordings of the session that a report opened, or of this break-glass session.
+// countRecordings counts the recordings of one session on a machine. For a grant, pass the session's SessionOpened
+// report. For a break-glass session, any report about the session will do.
 func (a *Access) countRecordings(m *machine, opened placed) (n int) {
 	for _, rec := range a.Recordings {
 		if rec.Host == m.Name && rec.Session == opened.Session && (a.breakglass != "" || rec.opened == opened.order()) {
@@ -178,7 +181,8 @@ func (a *Access) checkBreakglassSession(about Remark, m *machine, left placed) {
 		}
 	}
 
-	// If break-glass sessions overlap, hosts up to 0.4.0 file the recording only under the first session.
+	// Collect the recordings of other break-glass sessions in the same period. If sessions overlap, hosts up to release
+	// 0.4.0 file a recording only under the first, so this session's recordings may be among them.
 	shared := map[statement.RecordingID]string{}
 	for _, r := range m.reports {
 		if r.Anchor != nil && r.Grant == "" && r.Session != a.breakglass && r.At >= a.From && r.At <= left.At.Add(Slack) {
@@ -214,9 +218,11 @@ func (m *machine) opening(session string, before order) placed {
 	return placed{}
 }
 
-// sessionOf returns the SessionOpened report of the session that r belongs to. It also compares times, because a report
-// with a chunk hash can be out of order. After a reboot it may follow a new session with the same ID, and hosts up to
-// 0.3.0 may send it before its own SessionOpened.
+// sessionOf returns the SessionOpened report of the session that r belongs to.
+//
+// It compares timestamps as well as session IDs, because reports of a recording's hash can be sent out of order. After
+// a reboot, such a report may come after a new session has reused the ID. Hosts up to release 0.3.0 may also send it
+// before the session's SessionOpened.
 func (m *machine) sessionOf(r placed) placed {
 	hadBegun := func(s placed) bool {
 		return s.What == statement.SessionOpened && s.Session == r.Session && s.At <= r.At
@@ -230,7 +236,9 @@ func (m *machine) sessionOf(r placed) placed {
 	if i := slices.IndexFunc(m.reports[end:], hadBegun); i >= 0 {
 		return m.reports[end+i]
 	}
-	return m.opening(r.Session, r.order()) // the host's clock was set back
+	// No session began before r's timestamp, so the host's clock must have been set back. Rely on the order of the
+	// reports alone.
+	return m.opening(r.Session, r.order())
 }
 
 // closing returns the report that closes a session; the zero report if there is none.

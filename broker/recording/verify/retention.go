@@ -5,13 +5,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Adoptions says when the brokers adopted each policy revision, because revisions carry no timestamp. A shortened
-// retention period takes effect only policy.ShorterKeepDelay after adoption.
+// Adoptions maps each policy revision's number to the time at which the brokers adopted it, which the revision itself
+// does not say. The times are needed to tell when recordings could be deleted, because a shortened retention period
+// takes effect only policy.ShorterKeepDelay after adoption.
 //
 // Nil means that the times are unknown, as in evidence written by 0.3.0. The delay is then assumed to have passed.
 type Adoptions map[uint64]statement.Time
 
-// NeedsAdoptions reports whether any revision shortened the retention of recordings, so that Adoptions matter.
+// NeedsAdoptions reports whether the caller must supply the revisions' adoption times in Input.Adopted. They are needed
+// only if some revision shortened the retention period of recordings.
 func NeedsAdoptions(chain policy.Chain) bool {
 	var before statement.Seconds
 	for _, span := range chain.Spans(1, policy.TopicRecordings) {
@@ -39,8 +41,8 @@ func (times Adoptions) inForce(span policy.RevisionSpan, now statement.Time) (fr
 	return at(span.First), at(span.Last + 1)
 }
 
-// expiredBy returns the retention period that allowed brokers to delete a chunk sealed at the given time, or 0 if they
-// must still have it.
+// expiredBy checks whether brokers were allowed to delete a chunk that was written at the given time. If so, it returns
+// the retention period that had run out. It returns 0 if they must still have the chunk.
 func (a *Access) expiredBy(rec *Recording, sealed statement.Time) statement.Seconds {
 	var retention policy.Retention
 	for _, span := range a.chain.Spans(1, policy.TopicRecordings) {

@@ -20,7 +20,7 @@ type Store struct {
 	Pieces func(Listed) iter.Seq2[[]byte, error]
 }
 
-// Limits for one store and recording.
+// Limits that apply while reading one recording's chunks from one store.
 const (
 	lookAhead  = 8    // chunks to buffer, so that a few out of order are still played in order
 	maxUnsound = 1000 // a store is abandoned after this many invalid or repeated chunks
@@ -150,7 +150,8 @@ func (r *reader) complain(s *stream, kind Kind, number uint64, what string) {
 	}
 }
 
-// tellComplaints turns the complaints about chunks numbered up to upTo into remarks.
+// tellComplaints reports the problems that were found in the stores' copies of chunks, as remarks. Problems with chunks
+// after number upTo stay queued.
 func (r *reader) tellComplaints(upTo uint64) {
 	slices.SortStableFunc(r.complaints, func(x, y complaint) int { return cmp.Compare(x.number, y.number) })
 	for ; len(r.complaints) > 0 && r.complaints[0].number <= upTo; r.complaints = r.complaints[1:] {

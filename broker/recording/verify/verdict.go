@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/audit/verdict"
 )
 
-// Verdict sums up the remarks and the results of Read. A recording that was not read to its end is judged only by the
-// audit log, so the verdict then says nothing about its chunks.
+// Verdict returns the overall result of verifying the access, from its remarks and from the problems that Read found.
+// To cover a recording's chunks, call Read to the end first. Otherwise only the audit log's reports about that
+// recording are considered.
 func (a *Access) Verdict() verdict.Verdict {
 	reasons := slices.Clone(a.limits)
 	for _, r := range a.Remarks {
@@ -59,7 +60,9 @@ func (a *Access) Reasons(r Remark) []verdict.Reason {
 	case "", NoCommand, Unavailable:
 		return nil
 	case Elsewhere:
-		if r.Host == "" { // this grant is an extension; earlier sessions belong to the original grant
+		// Without a host, the remark only says that this grant extends another, under which earlier sessions are
+		// recorded. Nothing is missing.
+		if r.Host == "" {
 			return nil
 		}
 		reason.State = verdict.Incomplete

@@ -46,11 +46,12 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 	return nil
 }
 
-// neededBefore returns the events with index < size that API responses and notifications still need. The caller holds
-// mu.
+// neededBefore returns the events to keep a copy of when those with index < size are archived, because API responses
+// and notifications still need them. The caller holds mu.
 //
-// Current requests need all their events except host reports. An open break-glass session needs its start, and one that
-// awaits review needs its end. Answers to eligibility reviews are needed too.
+// For a request that users may still look up, it keeps all events except host reports. For a break-glass session, it
+// keeps the start while the session is open, and the end while it awaits review. It also keeps the answers to
+// eligibility reviews.
 func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 	d := h.derived.Detector
 	needed := d.Answers()
@@ -115,8 +116,9 @@ func (d *derived) forget(first uint64) {
 	d.Index.forget(first, d.Detector)
 }
 
-// forget removes the events with index < first. It keeps the requests and break-glass sessions that have later events
-// or may still get some. It also keeps the older events that are needed to interpret those.
+// forget removes archived events (those with index < first) from the index. A request or break-glass session is kept if
+// it has newer events, or may still get some. Older events that are needed to interpret what remains, such as policies,
+// are kept too.
 func (x *index) forget(first uint64, d *alert.Detector) {
 	var kept []thread
 	renumbered := map[uint64]uint64{}
@@ -165,8 +167,8 @@ func (l indexes) where(keep func(uint64) bool) (kept indexes) {
 	return kept
 }
 
-// fromLastBefore trims an ascending list so that it starts at the last n with n < first. The number in the second
-// argument is never removed.
+// fromLastBefore removes the numbers below first from an ascending list, except for the largest of them. For example,
+// [1 4 7 9] with first=8 becomes [7 9]. The number passed as "also" is never removed.
 func (l indexes) fromLastBefore(first, also uint64) indexes {
 	all := slices.Collect(l.all)
 	at, _ := slices.BinarySearch(all, first)

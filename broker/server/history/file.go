@@ -13,9 +13,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// fileVersion must change when the fields or logic of the index or of package alert change. A file with a different
-// version is rebuilt. Rebuilding loses alerts and baselines if events have been dropped, so Load must keep supporting
-// version 5 and all later ones.
+// fileVersion is the format version of the history file. Increase it whenever the fields or logic of the index or of
+// package alert change.
+//
+// A file with a different version is currently rebuilt from the audit log. That loses alerts and baselines once old
+// events have been archived. So after an increase, Load must still be able to read version 5 and all later ones.
 const fileVersion = 5
 
 // saved is the content of the history file. It is stored as JSON, preceded by the SHA-256 of that JSON.
@@ -34,7 +36,8 @@ type Blocks struct {
 	End    uint64
 }
 
-// save durably writes the history to a file, because it cannot be rebuilt once events have been dropped.
+// save writes the history to a file, and syncs it to disk. The sync matters because the history cannot be rebuilt from
+// the audit log once old events have been archived and deleted.
 func (h *History) save(path string) error {
 	h.saving.Lock()
 	defer h.saving.Unlock()

@@ -30,8 +30,9 @@ type Log interface {
 
 // History holds the alerts and indexes derived from a broker's audit log. It is safe for concurrent use.
 type History struct {
-	// Blocks holds the key block events, which this package only saves and loads. The server collects them itself,
-	// because a block must not wait for the index.
+	// Blocks holds the events that block and unblock keys. This package only stores them in the history file. Package
+	// server reads them from the audit log itself, so that a block reaches hosts without waiting for the history to
+	// catch up.
 	Blocks atomic.Pointer[Blocks]
 
 	log  Log
@@ -52,7 +53,8 @@ type derived struct {
 	// in place.
 	Retained map[uint64][]byte `json:",omitempty"`
 
-	Subjects map[statement.Person][]Subject `json:",omitempty"` // SSO identities seen in events that were dropped
+	// Subjects remembers the SSO identities that used each user name in events that have since been archived.
+	Subjects map[statement.Person][]Subject `json:",omitempty"`
 }
 
 func newDerived() derived {
@@ -80,7 +82,7 @@ func (h *History) CatchUp(ctx context.Context) error {
 func (h *History) readBatch() (n int, err error) {
 	h.change(func(d *alert.Detector) (rows []summary.Event) {
 		first := h.log.First()
-		if d.Events < first { // see Runner.restart
+		if d.Events < first { // the next events to read were archived, so Runner.restart must rebuild the history
 			err = errStillReading
 			return nil
 		}

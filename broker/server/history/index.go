@@ -20,7 +20,7 @@ type index struct {
 	ByLabels map[string]*labelled // keyed by the requests' summary.Scope
 	Pools    map[statement.PoolName]labelSet
 	Policies indexes // PolicyAdopted events
-	Keys     indexes // ProviderKeysChanged and EpochBegun events
+	Keys     indexes // changes to identity providers' keys, and restores from backup (EpochBegun)
 
 	numbers map[string]int // maps an ID to the position of its newest thread in Threads
 }
@@ -33,8 +33,8 @@ type thread struct {
 	From, Until int64 // time span that covers the grant's window and all the events
 	Open        bool  `json:",omitzero"` // a break-glass session whose end has not been reported
 	ByLabel     bool  `json:",omitzero"`
-	// Events stores each event as 2*index. The low bit is set for a host report, and for the reporting host's
-	// enrolment.
+	// Events lists the thread's events. Each value is the event's index times two, plus a flag in the low bit. The flag
+	// is 1 for a host report or for the reporting host's enrolment, and 0 for anything else.
 	Events indexes
 
 	// ends lists the hosts' GrantEnded reports for a label-based grant, and may be nil. It only lets ReportsOf skip
@@ -45,7 +45,8 @@ type thread struct {
 // postings lists the threads and events that mention one user, role or host.
 type postings struct {
 	Threads indexes // positions in index.Threads
-	// Events lists the events that belong to no thread. For a host, it also lists the host's reports inside threads.
+	// Events lists the events that are not part of any request or break-glass session. For a host, it also lists the
+	// host's reports that are part of one.
 	Events indexes
 }
 
@@ -128,8 +129,9 @@ func (x *index) add(e event.Event, row summary.Event, doc *policy.Document) {
 	x.addToThread(n, e, row)
 }
 
-// threadOf returns the position of a row's thread. It creates the thread if the row starts one, or if the row is a late
-// report that belongs to none.
+// threadOf returns the position in x.Threads of the request or break-glass session that an event belongs to. It creates
+// the thread if this is its first event. A host report that belongs to no thread gets its own if it was logged late, so
+// that the index records when it really happened.
 func (x *index) threadOf(row summary.Event) (n int, found bool) {
 	n, found = x.numbers[row.Thread()]
 	begins := row.BeginsThread()

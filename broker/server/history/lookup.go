@@ -12,17 +12,18 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns one page of event indexes for a lookup. It includes the events that may match, and their requests,
-// grants, enrolments and policies. A lookup by period alone omits events that belong to no request or break-glass
-// session.
+// EventsFor searches the index for an auditor's query, and returns one page of event indexes. Besides the events that
+// may match, it includes their context: requests, grants, host enrolments and policies. If the query gives only a time
+// period, it matches only the events of requests and break-glass sessions.
 func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.derived.Index.find(l, h.derived.Detector.Events).from(from, limit)
 }
 
-// ReportsOf returns one page of indexes of the host reports that name a request's grant, whichever host sent them. Some
-// host enrolments are included. If skipEnds is true, it may omit reports that the grant has ended.
+// ReportsOf returns one page of the event indexes of host reports about a request's grant. It does not check that the
+// grant covers the reporting host. The result may also contain host enrolments. If skipEnds is true, GrantEnded reports
+// may be left out.
 func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEnds bool) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -42,8 +43,8 @@ func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEn
 		if len(found) == limit {
 			break
 		}
-		// Odd values are host events. Requiring ascending indexes skips no report, because only enrolments are out of
-		// order.
+		// An odd value marks a host report or enrolment, and flagged/2 is its index (see thread.Events). Indexes that
+		// are out of order are skipped. That loses no report, because only enrolments can be out of order.
 		if flagged%2 == 1 && flagged/2 > after {
 			after = flagged / 2
 			if _, isSkipped := slices.BinarySearch(skipped, after); !isSkipped {
@@ -147,8 +148,8 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 	return found
 }
 
-// named returns the threads and events that mention the user, role and host that q specifies. Both results are nil if q
-// specifies none of them.
+// named returns the threads and events that match all of q's filters by user, role and host. If q has none of these
+// filters, both results are nil, which means "no restriction".
 func (x *index) named(q summary.Question, size uint64) (threads, events bits) {
 	narrow := func(p *postings, more ...indexes) {
 		with := newBits(uint64(len(x.Threads))).addAll(p.Threads)

@@ -56,7 +56,8 @@ func (h *History) CheckExport(first uint64) error {
 	return nil
 }
 
-// Export returns the part of the history that a broker cannot rebuild if its log starts at the given index.
+// Export encodes this history for another broker, which has no events before the given index. It contains what that
+// broker cannot rebuild without them, such as the state of the alert detector.
 func (h *History) Export(first uint64) ([]byte, error) {
 	subjects, err := h.allSubjectsBefore(first)
 	if err != nil {
@@ -149,7 +150,8 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	if err != nil {
 		return err
 	}
-	// Wait until our log is at least as long as the exporting broker's was.
+	// Wait until this broker has applied all committed events. It then has at least the events from which the other
+	// broker built its history.
 	if err := r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}); err != nil {
 		return err
 	}

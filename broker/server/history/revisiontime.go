@@ -16,11 +16,12 @@ const (
 	maxStewardEvents = 1000
 )
 
-// NewestRevision returns the number of the newest policy revision, and when it was proposed (or else adopted). It
-// returns zeros if it cannot read that event, which may be archived.
+// NewestRevision returns the number of the newest policy revision, and when the brokers first received it. That is when
+// it was proposed or, if there was no proposal, adopted. It returns zeros if it cannot read the event, for example
+// because it is archived.
 //
-// A revision that only cancels an announced change keeps the previous revision's expiry. The previous revision's time
-// is returned in that case.
+// If the newest revision only cancels a delayed change, the time is that of the revision before it, because a
+// cancellation does not renew the policy's expiry date.
 func (h *History) NewestRevision() (revision uint64, received statement.Time) {
 	var revisions []uint64 // indexes of the PolicyAdopted events
 	h.mu.RLock()

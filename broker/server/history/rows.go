@@ -85,7 +85,9 @@ func (h *History) rows(after Position, expand bool) ([]Row, error) {
 
 	slices.SortFunc(rows, func(a, b Row) int { return a.End.Compare(b.End) })
 	for i := range rows {
-		if rows[i].End.Reports > 0 { // inside a batch, keep the alert count so earlier alerts are not repeated
+		// This row is in the middle of a batch of host reports. Carry over the alert count, so that a reader who
+		// resumes here does not get the alerts before the batch again.
+		if rows[i].End.Reports > 0 {
 			rows[i].End.Alerts = after.Alerts
 		}
 		after = rows[i].End
@@ -104,7 +106,9 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	first, known := h.derived.Index.first(row.Thread())
 	h.mu.RUnlock()
 	request, isRemembered := h.Request(row.Request)
-	if !known { // a detector copied from another broker may know requests that the index lacks
+	// Fall back to the alert detector. If its state was copied from another broker, it may know requests that this
+	// broker's index does not.
+	if !known {
 		first = request.Index
 		known = isRemembered
 	}
@@ -126,14 +130,17 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	return row.WithRequest(filed), err
 }
 
-// countsForEver is like CountsFor, but also works for a request that the detector has forgotten.
+// countsForEver reports whether a request's grant covers the host that sent a report. Unlike CountsFor, it also works
+// for old requests that the alert detector has forgotten, by reading the grant from the audit log.
 func (h *History) countsForEver(report *event.HostReported, id broker.RequestID, filed uint64) (bool, error) {
 	if _, known := h.Request(id); known {
 		return h.CountsFor(report, id), nil
 	}
 	opened, err := eventIn[*event.GrantOpened](h, id)
 	if opened == nil || err != nil {
-		return filed < h.First(), err // if the request is archived, the report cannot be checked, so accept it
+		// No grant was found. If the request has been archived, its grant may have been too, so give the report the
+		// benefit of the doubt.
+		return filed < h.First(), err
 	}
 	host := h.enrolmentOf(report.Host)
 	return summary.GrantScope{Filed: filed, Hosts: opened.Grant.Hosts, Labels: opened.Grant.Labels}.HasReporter(report, host), nil
@@ -181,7 +188,8 @@ func (h *History) FirstAt(at statement.Time) uint64 {
 	h.mu.RLock()
 	keysAndRestores := slices.Collect(h.derived.Index.Keys.all)
 	h.mu.RUnlock()
-	// A restore can set the log's time back, so start the binary search at the last restore before the given time.
+	// The binary search below needs ascending timestamps, but they can jump back at a restore from backup. So start it
+	// no earlier than the last restore before the given time.
 	for _, index := range slices.Backward(keysAndRestores) {
 		if index > first && !isLate(index) {
 			first = index

@@ -29,7 +29,8 @@ type Cluster interface {
 const (
 	readEvery = 100 * time.Millisecond
 	saveEvery = 10 * time.Minute
-	// settled is the delay after the end of an hour, by which all events from that hour have arrived.
+	// settled is how long to wait after an hour ends before running the time-based alert rules for it. By then, all
+	// events from that hour have arrived.
 	settled statement.Seconds = 120
 )
 
@@ -89,8 +90,9 @@ func (r Runner) act(ctx context.Context) {
 	}
 }
 
-// advance runs the time-based alert rules when no new event has triggered them. It does nothing on a broker that is
-// partitioned or has a wrong clock, because every host would seem silent to that broker.
+// advance runs the time-based alert rules, such as the one for silent hosts, if no new event has made them run. It does
+// nothing if this broker is cut off from the cluster or has a wrong clock, because every host would then wrongly appear
+// silent.
 func (r Runner) advance(ctx context.Context) {
 	to := r.Now().Add(-settled)
 	due := false

@@ -20,7 +20,8 @@ type Subject struct {
 	At      statement.Time // when this identity last signed a message
 }
 
-// maxLookedAtForSubjects is how many of a user's latest events are read, and how many of their latest requests.
+// maxLookedAtForSubjects limits the search for a user's SSO identities. It reads at most this many of the user's latest
+// events, plus this many of their latest requests.
 const maxLookedAtForSubjects = 1024
 
 // SubjectsOf returns the SSO identities that have used a name, the latest first. An operator needs them to block a
@@ -44,7 +45,7 @@ func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject
 			return nil, err
 		}
 		if _, isReport := e.(*event.HostReported); isReport {
-			continue // most events are host reports, and verifying their signatures is slow
+			continue // skip host reports, which are numerous and whose signatures are slow to verify
 		}
 		proof, _ := event.ProofOf(e)
 		if signer, _ := fsm.SignerOf(doc, proof); signer.Person == person && signer.SignIn != nil {
@@ -63,8 +64,8 @@ func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject
 	return latest, nil
 }
 
-// latestOf returns the indexes of a user's latest events and requests with index < end, in ascending order. Requests
-// are counted separately because an open request may be much older than the user's other events.
+// latestOf returns the indexes of a user's latest events before the index end, in ascending order. The user's requests
+// have a limit of their own, so that newer events cannot crowd out an old request that is still open.
 func (d *derived) latestOf(person statement.Person, end uint64) []uint64 {
 	var requests []uint64
 	for n := range cmp.Or(d.Index.People[person], &postings{}).Threads.all {

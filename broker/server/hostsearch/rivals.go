@@ -12,13 +12,16 @@ import (
 // claim is a name or SSH host key that a pool host must not share with another host. broker/client/hostkeys.go has the
 // rules.
 type claim struct {
-	inPool bool // whether the claiming host belongs to a pool
+	inPool bool // whether the host that uses this name or key belongs to a pool
 	name   string
 	key    statement.Key
-	at     netip.Addr // two pool hosts with the same key conflict only if they have the same address
+	// At is the host's IP address. It is set only to compare two pool hosts, which may share a key unless they also
+	// share an address.
+	at netip.Addr
 }
 
-// eachClaim calls do() for each name or key that a host claims, together with the claim that would conflict with it.
+// eachClaim calls do() for each name and SSH host key that a host uses. The first argument is the host's own claim. The
+// second is the claim that another host would have to make to conflict with it.
 func eachClaim(host *fsm.EnrolledHost, do func(own, rival claim)) {
 	inPool := host.Pool != ""
 	for _, key := range host.HostKeys {
@@ -41,13 +44,15 @@ func eachClaim(host *fsm.EnrolledHost, do func(own, rival claim)) {
 	}
 }
 
-// maxRivalRounds bounds the work that hosts can cause with a chain of copied keys.
+// maxRivalRounds limits how far rivalsOf follows indirect conflicts (A conflicts with B, B with C, and so on). Hosts
+// could otherwise cause a lot of work by copying each other's SSH host keys.
 const maxRivalRounds = 4
 
-// rivalsOf returns the other hosts whose claims conflict with those of the given hosts, directly or through another
-// rival.
+// rivalsOf returns the other hosts whose name or SSH host key conflicts with one of the given hosts. It also returns
+// the hosts that conflict with those, and so on.
 func (f Fleet) rivalsOf(hosts []*fsm.EnrolledHost) (rivals []*fsm.EnrolledHost) {
-	// No pool can dispute the name or the keys with which an operator enrolled a host.
+	// Conflicts matter only for pool hosts, and for hosts that changed their SSH host keys after enrolling. The name
+	// and keys with which an operator enrolled a host always win over a pool host's.
 	if len(f.doc.Pools) == 0 || !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool { return h.Pool != "" || h.Rekeyed != nil }) {
 		return nil
 	}

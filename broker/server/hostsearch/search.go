@@ -45,7 +45,9 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 	} else if search.Since > 0 {
 		answer.Changed = f.changed(search)
 		if len(answer.Changed) == 0 {
-			answer.Position.Index = min(search.Since, f.position.Index) // keep the client's position, so it need not save a new one
+			// Nothing has changed, so return the audit log position that the client sent. The client then need not save
+			// a new one.
+			answer.Position.Index = min(search.Since, f.position.Index)
 		}
 	}
 

@@ -59,7 +59,8 @@ func Open(dir string) *Store { return &Store{dir: dir} }
 var errMissing = broker.Refusef(broker.Missing, "get a new join code; if this one is new, check the clocks of this machine and of the broker",
 	"this broker does not know the join code: it has expired, or the broker was replaced")
 
-// Put creates a mailbox. If the same user has created it before, Put replaces only the letter.
+// Put creates a mailbox that holds an encrypted invitation. If the same user has already created this mailbox, Put
+// replaces the invitation and keeps everything else.
 func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
 	if err := checkSize(l.Sealed); err != nil {
 		return err

@@ -26,8 +26,9 @@ func (n *Notifier) Needs(size uint64) error {
 	return nil
 }
 
-// skipArchived moves a queue past events that this broker does not hold. That happens when an export starts from the
-// beginning, or when the destination was missing from the other brokers' broker.yaml.
+// skipArchived skips events that were archived before this destination received them, and records them as lost. That
+// happens if a new SIEM export starts from the beginning of the log. It also happens if the other brokers did not wait
+// for the destination, because it was missing from their broker.yaml.
 func (q *queue) skipArchived() {
 	first := q.History.First()
 	if q.read.Events >= first {

@@ -31,9 +31,9 @@ func newBulk(f Feed, client *poster) sender {
 	return bulk{client, formats[f.Format]}
 }
 
-// Elasticsearch infers a field's type from its first value, and rejects later values of a different type. User input
-// must therefore never become a field name or be detected as a date, so labels are sent as a list and date-like text
-// gets a trailing space.
+// Elasticsearch fixes a field's type when it sees the first value, and then rejects values of any other type. To keep
+// user input from deciding a type, labels are sent as a list instead of as field names. Text that looks like a date
+// gets a trailing space, so that it is still treated as text.
 var (
 	likeDate   = regexp.MustCompile(`^[+-]?\d{4,}(T|[-/]\d\d($|[-/T]))`)
 	fixedTypes = json.WithMarshalers(json.JoinMarshalers(

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Limits on concurrent calls to one slow destination. Critical alerts have a separate limit, and retries of failed
-// alerts may use only half of it.
+// Limits on how many deliveries to one destination may be in progress at once. Critical alerts have their own limit.
+// Retries may use only half of that limit, which leaves room for new alerts.
 const (
 	maxOrdinaryCalls = 3
 	maxCriticalCalls = 16

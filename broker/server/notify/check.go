@@ -46,7 +46,7 @@ func (e Endpoint) usesCredentials() bool {
 // checkWithoutSecrets checks the filter and the schedule, with a valid URL standing in for the real one.
 func (a Address) checkWithoutSecrets() error {
 	a.Endpoint = Endpoint{URL: "generic://stand-in.invalid", CA: a.CA, ServerCert: a.ServerCert}
-	a.Mentions = nil // the syntax of mentions depends on the real URL
+	a.Mentions = nil // mentions cannot be checked without the real URL, which names the chat service
 	_, err := a.route("")
 	return err
 }

@@ -57,7 +57,7 @@ type route struct {
 	schedule
 	sender   sender
 	batch    int           // maximum number of messages per send
-	giveUp   time.Duration // age at which a failing message is dropped; 0 (never) for a SIEM export
+	giveUp   time.Duration // how long to retry a message before dropping it; 0 means for ever (SIEM exports)
 	checksum string
 }
 
@@ -87,8 +87,9 @@ func (e Endpoint) url(dir credentials) (string, error) {
 	return cmp.Or(e.URL, secret), err
 }
 
-// checksum returns a short hash of a destination's URL and filter. It leaves out the URL's password, which could be
-// guessed from the hash. At 16 bits, the hash is too short to reveal a token.
+// checksum returns a short hash of a destination's URL and filter, so that brokers can compare their settings. The hash
+// must not reveal secrets. The URL's password is left out, because the hash could help to guess it. A token elsewhere
+// in the URL is safe, because the hash has only 16 bits.
 func (e Endpoint) checksum(dir credentials, f filter) string {
 	address, _ := e.url(dir)        // cannot fail: the route was built from this URL
 	parsed, _ := url.Parse(address) // on error the URL is nil, which URL.Redacted accepts

@@ -54,7 +54,8 @@ func (q *queue) fillCritical(since statement.Time) {
 	doc := q.document()
 	deployment := q.deployment()
 	for _, a := range found {
-		// Point just before this alert, because forEachMailbox saves the cursor if it drops a message.
+		// Move the read position back to just before this alert. forEachMailbox saves the position if it drops a
+		// message, and the saved position must not skip alerts that are not queued yet.
 		q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N - 1}
 		for _, m := range q.forEachMailbox(q.messages(doc, q.newMessage(a.Summary(), q.criticalRead, deployment))) {
 			q.critical = append(q.critical, &critical{message: m})

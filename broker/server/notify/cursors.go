@@ -67,8 +67,8 @@ func (c *cursors) load(path string, names []string, now statement.Time) error {
 // "not set".
 const beginningOfLog statement.Time = 1
 
-// startAtBeginning makes a cursor start with the first event, unless it already has a position. A position that
-// another broker holds still wins in merge.
+// startAtBeginning makes a destination start with the first event of the audit log, unless it already has a saved
+// position. If another broker has a position for the destination, cursors.merge still adopts that.
 func (c *cursors) startAtBeginning(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,7 +133,7 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 			own.Invalid = false
 			own.Error = ""
 		}
-		own.Checksum = "" // the checksum also describes the other broker's broker.yaml
+		own.Checksum = "" // do not adopt the other broker's checksum, which describes its own settings
 		c.byName[name] = own
 	}
 }

@@ -21,7 +21,7 @@ import (
 const kindFallback broker.EventKind = "FallbackDue"
 
 type fallbacks struct {
-	told    statement.Time               // fallbacks due before this time have been sent or queued
+	told    statement.Time               // told is the time up to which notifications to fallback approvers have been sent or queued.
 	checked statement.Time               // when fillFallbacks last ran
 	pending map[broker.RequestID]message // the requests that were pending when fillFallbacks last ran
 }
@@ -42,7 +42,8 @@ func (q *queue) fillFallbacks() {
 	var due []message
 	for _, filed := range q.pendingWithFallback(doc) {
 		for _, fallback := range doc.Roles[filed.Role].Fallback {
-			// Approvers who could already decide when the request was filed were notified then.
+			// Notify if the fallback's delay has newly run out and the request has not expired. Skip a delay that was
+			// already over when the request was filed, because those approvers got the original notification.
 			if at := filed.created.Add(fallback.After); at > filed.At && at >= f.told && at < now && now < filed.expires {
 				due = append(due, q.fallbackMessages(doc, filed, fallback)...)
 			}
@@ -80,8 +81,8 @@ func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]m
 	return pending
 }
 
-// fallbackMessages returns messages for the fallback approvers who have just become able to fill a part of the quorum.
-// It skips approvers who have already decided.
+// fallbackMessages returns notifications for the fallback approvers whose waiting time for a request has just ended. It
+// skips those who have already decided, and those who could already give any of the required approvals.
 func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback policy.Fallback) []message {
 	decisions, _ := history.EventsIn[*event.DecisionFiled](q.History, filed.Request)
 	var standIns []policy.Name

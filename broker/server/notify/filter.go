@@ -158,7 +158,7 @@ func (f filter) wants(m message, needsApproval bool) bool {
 	case slices.Contains(f.topics, everything), m.Kind == "GrantRevoked" && slices.Contains(f.topics, outcomes):
 		return true
 	case (topic == requests || topic == outcomes) && !needsApproval:
-		return false // nobody is waiting for a decision
+		return false // a request that needs no approval keeps nobody waiting, so do not notify
 	default:
 		return slices.Contains(f.topics, topic)
 	}
@@ -180,8 +180,9 @@ func approversOf(doc *policy.Document, m message) (listed []statement.Person, in
 		len(policy.DirectoryGroups(role.ApproverNames())) > 0
 }
 
-// mayDecide removes the fallback approvers whose delay had not passed at the time of m. For a fallback notification, it
-// keeps only the approvers that the notification names.
+// mayDecide filters a list of approvers down to those who should get the message m. A fallback approver is kept only if
+// their waiting time was over at the time of m. If m announces that fallback approvers may now decide, only those
+// approvers are kept.
 func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []statement.Person {
 	return slices.DeleteFunc(approvers, func(p statement.Person) bool {
 		if m.Kind == kindFallback {
@@ -194,8 +195,8 @@ func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []
 func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {
 	role := doc.Roles[row.Role]
 	rule := policy.AlertRule(row.Detail)
-	// Eligible operators are included because they can block and revoke at once. Eligible auditors are not, because
-	// they may not read anything without a grant.
+	// Include users who are merely eligible for an operator role, because they can block and revoke without a grant.
+	// Leave out users who are merely eligible for an auditor role, because they may not read anything without a grant.
 	admins := slices.Concat(doc.Admins(statement.Operator), doc.Auditors)
 
 	switch topic := topics[row.Kind]; {

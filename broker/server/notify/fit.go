@@ -10,7 +10,9 @@ import (
 )
 
 const (
-	roomForPart = 64 // bytes reserved for a part number in the ID and What fields, which OCSF repeats
+	// roomForPart is how many bytes to reserve for numbering the parts of a split row. The number is added to the ID
+	// and What fields, which the OCSF format writes more than once.
+	roomForPart = 64
 	leastText   = 64 // text is never truncated below this many bytes
 )
 
@@ -57,8 +59,8 @@ func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) 
 	return lines, nil
 }
 
-// shortened truncates each text field of a row to the given number of bytes. If the labels are too long they are all
-// omitted, because a subset would appear to select more hosts.
+// shortened truncates each text field of a row to the given number of bytes. Labels that are too long are removed
+// completely. Keeping only some would be misleading, because fewer labels match more hosts.
 func shortened(row summary.Event, limit int) summary.Event {
 	for _, field := range []*string{&row.What, &row.Why, &row.Ticket, &row.Command} {
 		*field = text.Shorten(*field, limit)

@@ -27,8 +27,8 @@ func newLoki(f Feed, client *poster) sender {
 	return loki{client, formats[f.Format]}
 }
 
-// Loki rejects an entry that is more than an hour older than the newest one in its stream. These two limits add up to
-// less than an hour, so that a batch can be resent.
+// Loki rejects an entry that is more than an hour older than the newest entry in its stream. These two limits add up to
+// less than an hour. If a batch has to be sent again, its oldest row is therefore still accepted.
 const (
 	lokiLate statement.Seconds = 30 * 60 // how far a row may be backdated; see stamp
 	lokiSpan statement.Seconds = 20 * 60 // maximum time between a batch's first row and any other
@@ -47,8 +47,9 @@ func (l loki) send(ctx context.Context, batch []message) (int, error) {
 		return stamp(m.Event, lokiLate).Std().Add(time.Duration(m.Index % 1e9)) // keeps the order within a second
 	})
 	if err == nil && a.status == http.StatusBadRequest && lokiAboutTime.Match(a.body) {
-		// Resend with the current time, but in a separate stream. In the usual stream, that time would make Loki reject
-		// all the rows that are still queued as too old.
+		// Loki rejected the timestamps, so send the rows again with the current time. Use a separate Loki stream,
+		// labelled "late". In the usual stream, such a recent entry would make Loki reject all our queued rows as too
+		// old.
 		sent, a, err = l.push(ctx, batch[:sent], `,"late":"true"`, func(message) time.Time { return time.Now() })
 	}
 	if err != nil {

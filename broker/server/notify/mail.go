@@ -126,7 +126,9 @@ func sendMail(client *smtpClient, batch []message) (int, error) {
 			if client.send(noticeFor(l, batch[0].ID)) != nil {
 				return 0, err
 			}
-			sentNotice = true // try once more, in case the server has just been fixed
+			// The server accepted the placeholder. Try the real mail once more, in case the refusal came from a server
+			// problem that has just been fixed.
+			sentNotice = true
 		}
 	}
 }

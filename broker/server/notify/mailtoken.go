@@ -74,7 +74,8 @@ func (s *tokenSource) discard() {
 	s.renewAt = time.Time{}
 }
 
-// requestToken trusts the system's CAs, because the destination's TLS settings are for the mail server.
+// requestToken fetches an OAuth access token. It verifies the token server with the system's CAs, because the
+// destination's own TLS settings apply only to the mail server.
 func (c oauthClient) requestToken(ctx context.Context) (issuedToken, error) {
 	form := url.Values{"grant_type": {"client_credentials"}, "client_id": {c.id}}
 	if c.refreshToken != "" {

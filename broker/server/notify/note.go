@@ -50,8 +50,9 @@ const (
 
 func printable(s string, most int) string { return text.Shorten(text.Printable(s), most) }
 
-// entryInCommand matches a break-glass session ID in a suggested command, after noMention replaced its @. The @ is
-// restored, because it mentions nobody and the command must work when pasted.
+// entryInCommand matches a suggested command with a break-glass session ID, such as "pim-ssh show e-7@db1", in which
+// noMention has replaced the @ with a look-alike. It is used to put the real @ back, so that the command works when
+// pasted. That @ cannot mention anyone.
 var entryInCommand = regexp.MustCompile(`^(pim-ssh \w+ e-\d+)＠`)
 
 // write returns the title and body for one note, or for a digest of several. It truncates each line to the given number

@@ -15,9 +15,11 @@ var ownHosts = map[string]*regexp.Regexp{
 	"discord":   regexp.MustCompile(`^((canary|ptb)\.)?discord(app)?\.com$`),
 }
 
-// withService recognises a service's native webhook URL or key, and prefixes it with the service's scheme. A URL with a
-// signing key stays a plain webhook whatever its host, since it may be an Azure Logic App, for example. The exception
-// is a Slack incoming webhook, which cannot accept plain webhooks.
+// withService recognises a webhook URL or key that was pasted from a known service, and adds that service's scheme. For
+// example, https://hooks.slack.com/… becomes slack+https://hooks.slack.com/….
+//
+// If the destination has a signing key, the URL stays a generic signed webhook: what looks like a Teams URL may be a
+// custom Azure Logic App. Slack's incoming webhooks are converted even then, because they accept only Slack's format.
 func withService(address string, signed bool) string {
 	if routingKey.MatchString(address) {
 		return "pagerduty:///" + address

@@ -23,8 +23,9 @@ type poster struct {
 	httpSender
 	url *url.URL
 	key []byte
-	// isPlainKey is set if the key has no whsec_ prefix and is used as it is. Standard Webhooks libraries would decode
-	// such a key as base64.
+	// isPlainKey is set if the signing key has no whsec_ prefix, so we use its bytes without decoding them. A
+	// receiver's Standard Webhooks library would decode it as base64 and reject our signatures, so errors then include
+	// a hint.
 	isPlainKey bool
 }
 

@@ -67,7 +67,7 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 	k := unlinked
 	if o["extras"] != "" {
 		m.Extras = jsontext.Value(o["extras"])
-		k = markdown // extras can enable Markdown
+		k = markdown // Gotify's "extras" option can turn on Markdown, so escape the text for that
 	}
 	if u.Host == "" || token == "" || err != nil || (m.Extras != nil && !m.Extras.IsValid()) {
 		return channel{}, errors.New("expected gotify://HOST/TOKEN; priority must be a number, and extras must be JSON")

@@ -43,13 +43,13 @@ type queue struct {
 	read     history.Position
 	waiting  []message
 	released int                 // the messages in waiting[:released] are no longer held for a digest or quiet hours
-	narrowed int                 // reduced batch size while isolating a rejected row, or 0
+	narrowed int                 // smaller batch size while searching for a row that a SIEM rejects; else 0
 	retries  map[recipient]retry // by recipient: one full mailbox must not hold up the others
 
 	criticalRead history.Position
 	critical     []*critical
 	calls        []*call   // calls whose results have not been processed yet
-	inherited    api.Ahead // the messages that the previous leader sent beyond the saved position
+	inherited    api.Ahead // which messages after the saved cursor the previous leader has already sent
 	fallbacks    fallbacks
 }
 
@@ -124,10 +124,12 @@ func (q *queue) resume() {
 	d := q.cursors.copy()[q.name]
 	switch {
 	case d.Events == 0 && d.Since == beginningOfLog:
-		q.read = history.Position{} // skipArchived reports the events that are gone
+		q.read = history.Position{} // start at event 0; skipArchived later skips and reports any archived events
 	case d.Events == 0:
 		q.read = history.Position{Events: q.History.FirstAt(d.Since)}
-	case d.Epoch != q.epoch.Number && d.Events > q.epoch.Index: // a restore dropped events that were sent
+	// A restore from backup has cut the audit log to before the saved cursor. Continue with the first event after the
+	// restore.
+	case d.Epoch != q.epoch.Number && d.Events > q.epoch.Index:
 		q.read = history.Position{Events: q.epoch.Index}
 	default:
 		q.read = positionOf(d)
@@ -190,7 +192,8 @@ func (q *queue) fill() {
 }
 
 func (q *queue) newMessage(row summary.Event, before history.Position, deployment string) message {
-	if q.epoch.Number > 0 && row.Index >= q.epoch.Index { // after a restore, indexes may repeat
+	// A restore from backup can cause event indexes to be reused, so add the restore's number to keep the ID unique.
+	if q.epoch.Number > 0 && row.Index >= q.epoch.Index {
 		row.ID += fmt.Sprintf("@%d", q.epoch.Number)
 	}
 	return message{Event: row, before: before, deployment: deployment}
@@ -232,8 +235,9 @@ func (q *queue) moveCursor(d *api.Delivery) {
 	d.Reports = at.Reports
 }
 
-// ahead describes the messages already sent beyond the saved position. One failing recipient holds that position back,
-// so the next leader would otherwise send duplicates to all other recipients.
+// ahead describes which messages after the saved cursor have already been sent, so that the next leader can skip them.
+// The cursor stays at the oldest unsent message. Without this, one failing recipient would cause duplicates for all the
+// others after a change of leader.
 func (q *queue) ahead() *api.Ahead {
 	read := later(q.read, history.Position(q.inherited.Read))
 	a := &api.Ahead{Critical: api.Position(q.criticalRead), Read: api.Position(read), Held: map[string]api.Position{},

@@ -103,7 +103,8 @@ func secretsOfHeader(value string) []string {
 	return secrets
 }
 
-// plainRun matches the parts of a secret that stay as they are when JSON, HTML or a URL escapes it.
+// plainRun matches long runs of letters and digits. Masking these parts of a secret hides it even if a receiver echoes
+// it with JSON, HTML or URL escaping, which leaves such runs unchanged.
 var plainRun = regexp.MustCompile(`[A-Za-z0-9]{6,}`)
 
 // mask returns a replacer that turns each secret, and each long alphanumeric run in it, into ***.

@@ -13,9 +13,11 @@ import (
 // kindRejected is the kind of the placeholder row that a SIEM gets instead of a row that it rejected.
 const kindRejected broker.EventKind = "RowRejected"
 
-// passRejected handles a batch that a SIEM rejected. Each call halves the batch size, until the bad row is isolated.
-// That row is dropped only after the SIEM has accepted a placeholder for it. A SIEM that also rejects the placeholder
-// is misconfigured, and would otherwise lose every row.
+// passRejected gets the queue past a batch that a SIEM rejected. Each call halves the batch size, until only the bad
+// row is left.
+//
+// It then sends a harmless placeholder row as a test, and drops the bad row only if the SIEM accepts the placeholder.
+// Without that test, a misconfigured SIEM that rejects everything would make us drop every row.
 func (q *queue) passRejected(ctx context.Context, batch []message) {
 	if len(batch) > 1 {
 		q.narrowed = len(batch) / 2
@@ -33,8 +35,9 @@ func (q *queue) passRejected(ctx context.Context, batch []message) {
 	}
 }
 
-// lastTries is how many times a rejected row is retried after its placeholder was accepted. The receiver may have been
-// fixed in the meantime, or may consist of several servers of which only some work.
+// lastTries is how many more times a rejected row is sent before it is dropped. By then the SIEM has accepted a
+// placeholder row, but that does not prove that the row is bad. The SIEM may just have been fixed, or may have several
+// servers of which only some work.
 const lastTries = 3
 
 func (q *queue) sendAgain(ctx context.Context, row []message) (err error) {

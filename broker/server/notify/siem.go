@@ -119,9 +119,9 @@ func encodeSome(batch []message, encode func(message) ([]byte, error)) (entries 
 // longestLate is how far a row's timestamp at a SIEM may precede the time at which the brokers logged it.
 const longestLate = 30 * statement.Day
 
-// stamp returns a row's timestamp for a SIEM, which is normally when the event happened. It uses the time of logging
-// instead if the event claims to be later than that, or too much earlier. Hosts report the time themselves, and must
-// not be able to hide a row in a period that nobody searches.
+// stamp returns a row's timestamp for a SIEM. That is normally when the event happened. But hosts report that time
+// themselves, and could lie to hide a row in a period that nobody searches. So the time of logging is used instead if
+// the reported time is after it, or more than "late" seconds before it.
 func stamp(row summary.Event, late statement.Seconds) statement.Time {
 	if happened := row.When(); happened <= row.At && row.At.Sub(happened) <= late {
 		return happened

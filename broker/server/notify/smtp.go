@@ -22,7 +22,8 @@ const (
 	quitTimeout = time.Second
 )
 
-// The SMTP steps whose error replies can be attributed to the login, a mailbox or a particular mail.
+// Names of the steps in an SMTP session. The step at which an error occurs helps to tell whether the login, the
+// recipient or the mail itself is at fault.
 const (
 	stepAuth    = "AUTH"
 	stepMail    = "MAIL"
@@ -255,8 +256,9 @@ func (r *smtpReply) tooLarge() bool {
 	return (r.code/100 == 5 && r.hasStatus("5.3.4", "5.2.3")) || (r.code == 552 && r.step != stepRcpt && !r.overQuota())
 }
 
-// mayRefuseContent reports whether the server permanently refused the mail after seeing its text. The content need not
-// be the cause: servers often use the same codes for a sender that is blocked or may not use its address.
+// mayRefuseContent reports whether the mail's content may be why the server refused it, because a permanent error came
+// after the text was sent. This is not certain: servers often reply the same way if the sender is blocked or may not
+// use the From address.
 func (r *smtpReply) mayRefuseContent() bool {
 	return r.step == stepContent && r.code/100 == 5 && !r.overQuota()
 }

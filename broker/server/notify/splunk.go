@@ -40,8 +40,9 @@ var splunkAboutRows = []int{splunkInvalidData, 12, 13, 15}
 
 const splunkInvalidData = 6
 
-// splunkAccepted are the codes for success, and for success while a queue is nearly full. The health check's code 17
-// has the status 200 too, but stores nothing.
+// splunkAccepted lists the response codes that mean the events were stored: 0 for success, and 24 and 25 for success
+// while a queue is nearly full. HTTP status 200 is not enough, because Splunk's health check URL also returns it (with
+// code 17) and stores nothing.
 var splunkAccepted = []int{0, 24, 25}
 
 func (s splunk) send(ctx context.Context, batch []message) (int, error) {
@@ -56,8 +57,8 @@ func (s splunk) send(ctx context.Context, batch []message) (int, error) {
 	return s.taken(a, sent)
 }
 
-// taken returns how many events the response confirms. Splunk itself keeps the events before an invalid one, but not
-// every compatible collector does.
+// taken returns how many events of a batch were stored, according to the response. If one event is invalid, the events
+// before it count as stored only if the server is really Splunk. Other Splunk-compatible collectors may discard them.
 func (s splunk) taken(a answer, sent int) (int, error) {
 	said := struct {
 		Code    int `json:"code"`

@@ -35,8 +35,9 @@ type syslog struct {
 	format            format
 	maxLine           int
 	refusalWait       time.Duration // how long to wait for the receiver to refuse the connection
-	// wasReset is set if the last connection ended with a TCP reset. A second reset in a row counts as success, so that
-	// a receiver that always resets does not get the same batch for ever.
+	// wasReset is set if the last connection ended with a TCP reset. A reset normally means that the batch must be sent
+	// again. But a second reset in a row counts as success, because a receiver that always resets would otherwise get
+	// the same batch for ever.
 	wasReset atomic.Bool
 }
 
@@ -75,7 +76,9 @@ func (s *syslog) send(ctx context.Context, batch []message) (int, error) {
 func (s *syslog) frames(m message) ([]byte, error) {
 	lines, err := fit(m.Event, s.maxLine, s.line)
 	if err != nil {
-		if _, err := fit(m.Event, usualMaxLine, s.line); err == nil { // max_line is too low, so keep the row queued
+		// If the row fits the default limit, the max_line setting is at fault. Return a retryable error, so that the
+		// row stays queued until the setting is fixed.
+		if _, err := fit(m.Event, usualMaxLine, s.line); err == nil {
 			return nil, fmt.Errorf("row %s does not fit into %d bytes: increase max_line", m.ID, s.maxLine)
 		}
 	}
@@ -115,7 +118,8 @@ func (s *syslog) write(ctx context.Context, frames []byte) error {
 	if err := conn.CloseWrite(); err != nil {
 		return err
 	}
-	// TLS 1.3 lets a receiver keep its side open after close_notify, and Netty does so until TCP ends too.
+	// Close our side of the TCP connection too. TLS 1.3 lets a receiver stay open after our close_notify, and servers
+	// built on Netty do not close until they see the end of the TCP stream.
 	_ = conn.NetConn().(*net.TCPConn).CloseWrite() // fails after a reset, which the reads below detect
 	if _, err := io.Copy(io.Discard, conn); err != nil {
 		return fmt.Errorf("the receiver did not confirm the batch by closing the connection: %w", cmp.Or(ctx.Err(), err))
@@ -126,8 +130,9 @@ func (s *syslog) write(ctx context.Context, frames []byte) error {
 	return nil
 }
 
-// awaitRefusal returns an error if the receiver closes the connection first. That is how rsyslog refuses a client, and
-// what a TLS proxy does while its backend is down. After we have closed our side, it would look like a confirmation.
+// awaitRefusal waits briefly, and returns an error if the receiver closes the connection. That is how rsyslog refuses a
+// client, and what a TLS proxy does while its backend is down. It must run before we close our side, because after
+// that, a close by the receiver means that the batch was delivered.
 func awaitRefusal(conn net.Conn, wait time.Duration) error {
 	_ = conn.SetReadDeadline(time.Now().Add(wait)) // if this fails, the read below fails too
 	_, err := io.Copy(io.Discard, conn)

@@ -34,7 +34,9 @@ func (m message) note() note {
 	}
 	if m.link == "" {
 		n.lines = append(n.lines, line{label: "reason: ", text: cmp.Or(m.Why, m.denial)}, line{label: "ticket: ", text: m.Ticket})
-	} else { // the requester must not be able to put a clickable link next to ours
+	} else {
+		// This message has an approval link. Break any URLs in the requester's text, so that the requester cannot put a
+		// fake link next to ours.
 		inert := strings.NewReplacer("://", "[:]//")
 		n.lines = append(n.lines, line{label: "reason (written by the requester): ", text: inert.Replace(m.Why)},
 			line{label: "ticket (written by the requester): ", text: inert.Replace(m.Ticket)})

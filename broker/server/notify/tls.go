@@ -65,7 +65,8 @@ func readPins(path string) (pins, error) {
 	return found, nil
 }
 
-// verify looks only at the first certificate, because the handshake proves possession of no other key.
+// verify checks that the server's certificate is one of the pinned certificates. It ignores the rest of the server's
+// chain, because the TLS handshake only proves that the server has the key of the first certificate.
 func (p pins) verify(state tls.ConnectionState) error {
 	if !slices.ContainsFunc(p, func(pin []byte) bool { return bytes.Equal(pin, state.PeerCertificates[0].Raw) }) {
 		return errors.New("the receiver's certificate is not in server_cert: if it was replaced, add the new one to that file")

@@ -81,8 +81,9 @@ func (r *Publisher) removeArchived() error {
 	return err
 }
 
-// skipArchived handles a published log that ends before this broker's first event. It continues the log from the right
-// edge of the Merkle tree in the archive snapshot.
+// skipArchived moves the published log forward if the next events to publish have been archived, so that this broker
+// does not have them. It writes the Merkle tree's rightmost tiles from the archive snapshot, which are enough to append
+// later events.
 func (r *Publisher) skipArchived() error {
 	if r.head.Size >= r.Events.First() {
 		return nil

@@ -31,8 +31,9 @@ func (r *Publisher) sealedBundles() (first, end uint64) {
 	return r.Bundles.SealedBundles()
 }
 
-// growCompressed is growBundle using the event log's compressed bundles. The first call reads the whole current bundle
-// to compare it with the files. Later calls read only the new events.
+// growCompressed extends the published files like growBundle, but reuses the bundles of events that the event log has
+// already compressed. The first call reads all events of the current bundle, to check that the published files match
+// them. Later calls read only the new events.
 func (r *Publisher) growCompressed(size uint64) error {
 	n := r.head.Size / audit.Width
 	first := r.head.Size
@@ -81,8 +82,9 @@ func (r *Publisher) bundlePath(n, width uint64) string {
 	return r.path(tiles.BundlePath(n, width))
 }
 
-// linkSealed replaces the published copies of sealed bundles with hard links, up to the given bundle number. It works
-// in order, so that after a restart a binary search finds where to continue.
+// linkSealed replaces the published copy of each finished ("sealed") bundle of events with a hard link to the event
+// log's own file. It stops before bundle number end. Bundles are linked in order, so after a restart a binary search
+// finds the first that is not linked yet.
 func (r *Publisher) linkSealed(end uint64) error {
 	first, sealed := r.sealedBundles()
 	end = min(end, sealed)
@@ -117,7 +119,7 @@ func link(file, path string) error {
 		return err
 	}
 	if os.Link(file, temp) == nil {
-		// A rename leaves both names if they are links to one file.
+		// Remove temp afterwards, because Rename leaves it in place if path is already a link to the same file.
 		return errors.Join(os.Rename(temp, path), atomicfile.RemoveNoSync(temp))
 	}
 

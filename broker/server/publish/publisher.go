@@ -40,10 +40,11 @@ type EventLog interface {
 	Carryover() (*carryover.Carryover, error)
 }
 
-// Pauses between checkpoints. Hosts only get a checkpoint with each heartbeat, so one is enough for a burst of events.
+// Pauses between signing checkpoints. There is no need to sign one after every event, because hosts receive a
+// checkpoint only with each heartbeat.
 const (
 	publishEvery = 200 * time.Millisecond
-	publishBusy  = time.Second           // the pause grows to this while publishing takes long
+	publishBusy  = time.Second           // upper limit of the pause, which grows when publishing is slow
 	publishRetry = 5 * time.Second       // after a failure
 	publishFirst = 20 * time.Millisecond // before the first checkpoint, which hosts are waiting for
 	tileDir      = "tile"                // holds all files except the checkpoint
@@ -64,7 +65,7 @@ type Publisher struct {
 	head     statement.LogHead // size and root hash of the tree in the files
 	epoch    uint64            // restore epoch of the state being published
 	loaded   bool
-	compared bool   // the last bundle's events were compared with the files
+	compared bool   // growCompressed has checked that the published files match the current bundle
 	linked   uint64 // bundles before this number have been hard-linked; 0 if unknown
 	removed  uint64 // the bundles before this event index have been removed
 	newest   atomic.Pointer[audit.Signed]
@@ -95,7 +96,9 @@ func (r *Publisher) Run(ctx context.Context) {
 		}
 
 		if r.newest.Load() == nil {
-			grown = nil // keep polling: the first state may come from a snapshot, without new events
+			// There is no checkpoint yet, so poll instead of waiting for new events. The first state may arrive as a
+			// snapshot, which would not signal the channel.
+			grown = nil
 		} else if r.Published != nil {
 			close(r.Published)
 			r.Published = nil
@@ -103,7 +106,7 @@ func (r *Publisher) Run(ctx context.Context) {
 		if grown != nil {
 			select {
 			case <-grown:
-			case <-time.After(publishRetry): // a reader may have found damage
+			case <-time.After(publishRetry): // run again even without new events, to repair any damage that Read found
 			case <-ctx.Done():
 			}
 		}
@@ -113,7 +116,8 @@ func (r *Publisher) Run(ctx context.Context) {
 
 // Once publishes the events that this broker has applied so far, and signs a checkpoint.
 func (r *Publisher) Once() error {
-	// Delete archived files first, because the state may be waiting for disk space.
+	// Delete the files of archived events before reading the state. On a full disk, the state may be blocked until this
+	// frees some space.
 	if err := r.removeArchived(); err != nil {
 		return err
 	}
@@ -126,7 +130,8 @@ func (r *Publisher) Once() error {
 		digest = state.DigestLater()
 		r.epoch = state.Epoch().Number
 	})
-	if err != nil || checkpoint.Size <= r.Events.First() { // the state can briefly lag behind the archive snapshot
+	// There is nothing to publish until the state has moved past the archived events. It can briefly lag behind them.
+	if err != nil || checkpoint.Size <= r.Events.First() {
 		return err
 	}
 	checkpoint.State = digest()
@@ -135,7 +140,7 @@ func (r *Publisher) Once() error {
 		return err
 	}
 	if r.damaged.Swap(false) {
-		r.head = statement.LogHead{} // undamaged files are written again with the same content
+		r.head = statement.LogHead{} // rewrite all files from the start, which leaves undamaged ones the same
 	}
 
 	if newest := r.newest.Load(); newest != nil && newest.Size >= checkpoint.Size {
@@ -152,7 +157,8 @@ func (r *Publisher) Once() error {
 func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
-	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) // a rebuild would fail on a full disk
+	// A full disk is not damage, and a rebuild would fail too.
+	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 	if err != nil && before.Size > 0 && !isFull {
 		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "error", err)
 		err = errors.Join(r.clear(), r.growTo(size))
@@ -160,8 +166,9 @@ func (r *Publisher) grow(size uint64) error {
 	return err
 }
 
-// restore makes the files match the newest signed checkpoint when there are no new events to sign. It relies on the
-// event log, because the state may still lag behind after a restart.
+// restore rewrites the published files if they do not match the newest signed checkpoint. It runs when there are no new
+// events to sign. To check that no signed event has been lost, it asks the event log and not the state, which may still
+// lag behind after a restart.
 func (r *Publisher) restore(signed statement.LogHead) error {
 	last, _, err := r.Events.Events(signed.Size-1, 1)
 	if err == nil && len(last) == 0 {
@@ -214,9 +221,11 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	return r.removeLeftovers()
 }
 
-// clear deletes all tiles so that they are rebuilt. The last signed checkpoint remains valid, and sign() verifies the
-// new files against it. Tiles of dropped events cannot be rebuilt, so if there are any, clear deletes nothing and lets
-// the files be overwritten.
+// clear starts a rebuild of the published files by deleting all tiles. It keeps the last signed checkpoint, against
+// which sign() verifies the new files.
+//
+// If any events have been archived, it deletes nothing, because their tiles cannot be rebuilt. The rebuild then
+// overwrites the other files.
 func (r *Publisher) clear() error {
 	r.head = (statement.LogHead{})
 	if r.Events.First() > 0 {
@@ -302,8 +311,9 @@ func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
 	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
 }
 
-// signForWitnesses publishes the audit log a second time after a restore, under a new origin, so that witnesses see it
-// as a separate log.
+// signForWitnesses publishes an extra checkpoint for external witnesses, once the brokers have been restored from a
+// backup. A restore can drop the end of the audit log, which a witness would take for a fork. The extra checkpoint
+// therefore has a new origin (log name), so that witnesses treat it as a new log.
 func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
 	if r.epoch == 0 {
 		return nil
@@ -354,7 +364,8 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 		return data.([]byte), nil
 	}
 	data, err := r.files()(path)
-	if errors.Is(err, fs.ErrNotExist) { // a wider tile may have just replaced this partial one
+	// Try once more. The log may have grown during the read, and replaced this partial tile with a larger one.
+	if errors.Is(err, fs.ErrNotExist) {
 		data, err = r.files()(path)
 	}
 	if err == nil {
@@ -378,8 +389,8 @@ func (r *Publisher) markDamaged(err error) error {
 	return broker.Refusef(broker.Unavailable, "try again in a moment", tiles.BeingRepaired+": %w", err)
 }
 
-// write replaces a whole file. It does not sync: after a crash the files are made again from the events, which are
-// synced.
+// write atomically replaces a published file. It skips fsync, because after a crash the files can be rebuilt from the
+// event log, which is synced.
 func (r *Publisher) write(name string, data []byte) error {
 	path := r.path(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -26,8 +26,9 @@ const (
 	rateSweep    = 3600 // seconds between sweeps that delete full buckets
 )
 
-// Weight returns how many tokens a message costs. Large messages cost more, so that hosts cannot fill the brokers'
-// disks with reports. A policy costs no more than the largest ordinary message, because few users can sign one.
+// Weight returns how many rate limit tokens a message costs. Large messages cost more, so that hosts cannot fill the
+// brokers' disks with reports. The cost is capped at that of the largest ordinary message. Only policies can be larger,
+// and few users can sign those.
 func Weight(payload []byte) int {
 	return 1 + min(len(payload), statement.MaxPayload)/rateBytes
 }
