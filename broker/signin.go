@@ -9,12 +9,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Identify checks that the user whom a message names really signed it: either with a key or passkey that the policy
-// lists for them, or with a key that their SSO token commits to. It returns the SSO login, or nil if there is no token.
-// The caller must pass that result to Document.As before it checks what the user may do.
+// Identify checks that a message was really signed by the user whom it names. The signing key or passkey must be listed
+// for that user in the policy, or be the key that the message's SSO token is bound to. Identify returns the SSO login,
+// or nil if there is no token. The caller must pass that result to Document.As before it checks what the user may do.
 //
-// Identify has no clock, and the signer chooses the time in the message. A caller that has a clock must also compare it
-// with the login's Until.
+// Identify does not know the current time, and a signer can backdate a message. A caller that has a clock must
+// therefore also check that the login's Until time has not passed.
 func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 	h := o.Body.Header()
 	if o.Signers[0].ByPasskey() {

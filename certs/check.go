@@ -55,7 +55,8 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 		return nil, fmt.Errorf("certificate: got a plain key of type %s, not a certificate", public.Type())
 	}
 
-	// Check the key types before calling Marshal, which has no canonical form for other types.
+	// Reject unsupported key types first. The check below compares the input with Marshal's output, which is canonical
+	// only for the supported types.
 	if _, err := statement.KeyOf(cert.Key); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
 	}
@@ -63,7 +64,7 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 		return nil, fmt.Errorf("certificate: ca: %w", err)
 	}
 
-	// Even strict base64 decoding skips line breaks.
+	// Check for line breaks explicitly, because Go's base64 decoder ignores them even in strict mode.
 	canonical := cert.Type() == string(name) && bytes.Equal(cert.Marshal(), blob) && !bytes.ContainsAny(text, "\r\n")
 	if !canonical {
 		return nil, errors.New("certificate: not in canonical form")
@@ -92,7 +93,8 @@ func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 		return err
 	}
 
-	// checkContents has put both times inside the window, so they do not overflow.
+	// These conversions cannot overflow, because checkContents has checked that both times lie within the grant's
+	// window.
 	validAfter := statement.Time(cert.ValidAfter)
 	validBefore := statement.Time(cert.ValidBefore)
 	if now < validAfter || now < want.From {
@@ -152,8 +154,9 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 	return nil
 }
 
-// checkAlgorithm refuses ssh-rsa (sha1) and data after a plain signature. Like OpenSSH, it ignores the flags of a CA's
-// security key: a touch there proves nothing about the user who logs in.
+// checkAlgorithm checks that the signature algorithm matches the CA's key, and refuses ssh-rsa (SHA-1). Only a security
+// key may append data to its signature. Like OpenSSH, we ignore the flags in that data, because a touch of the CA's key
+// proves nothing about the user who logs in.
 func checkAlgorithm(ca statement.Key, sig *ssh.Signature) error {
 	allowed := []string{ca.Type()}
 	if ca.Type() == ssh.KeyAlgoRSA {

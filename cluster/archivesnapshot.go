@@ -15,7 +15,8 @@ import (
 )
 
 // First returns the index of the oldest event that this broker has not dropped. For earlier indexes, Events returns
-// carryover.ErrArchived, unless it is asked for a single event that the archive snapshot keeps.
+// carryover.ErrArchived. The exception is the few events that the archive snapshot includes, which can still be read
+// one at a time.
 func (n *Node) First() uint64 { return n.machine.log.First() }
 
 // Carryover reads the archive snapshot that replaces the events before First. It is nil if no events were dropped.
@@ -37,8 +38,8 @@ type carryoverProof struct {
 	proof *statement.Proof
 }
 
-// CarryoverProof returns First and the operator's signed message that authorises the archive snapshot. The message is
-// nil if no events were dropped.
+// CarryoverProof returns the number of dropped events, and the operator's signed message that authorises their archive
+// snapshot. The message is nil if no events were dropped.
 func (n *Node) CarryoverProof() (uint64, *statement.Proof, error) {
 	known := &n.carryoverProof
 	known.mu.Lock()
@@ -92,9 +93,9 @@ func archivedIn(leaves [][]byte) (found []fsm.Archived) {
 	return found
 }
 
-// fetchCarryover downloads the archive snapshot for the events that the leader has dropped. This broker cannot check
-// the events in it, and an operator may have signed an incorrect snapshot. It therefore asks only the leader, whose
-// Raft snapshot it has to trust anyway.
+// fetchCarryover downloads the archive snapshot that replaces the events that the leader has dropped. It asks only the
+// leader, whom this broker already has to trust for the raft snapshot. Another broker could send an incorrect snapshot
+// that an operator has signed, and without the events we could not detect that.
 func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
@@ -119,8 +120,8 @@ func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error)
 	return c, nil
 }
 
-// carryoverFrom downloads and verifies the leader's archive snapshot. An operator must have signed it, and the state in
-// the raft snapshot must show that signed message.
+// carryoverFrom downloads and verifies the leader's archive snapshot. It must come with an operator's signed message,
+// and the raft snapshot must show that the cluster accepted that message.
 func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	snapshot *fsm.State) (*carryover.Carryover, error) {
 	data, proof, err := n.peers.Carryover(ctx, leader)
@@ -129,7 +130,9 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	}
 
 	known := knownPolicies{chain: n.Chain()}
-	_ = known.learn(snapshot.Chain().Packed(0)) // invalid revisions are ignored, so they authorise no operator
+	// Add the raft snapshot's policy revisions, which say who the operators are. The error can be ignored, because an
+	// invalid revision is simply not added.
+	_ = known.learn(snapshot.Chain().Packed(0))
 	c, err := carryover.Open(data, proof, known.chain)
 	if err != nil {
 		n.log.Error("another broker's archive snapshot FAILED verification", "broker", leader, "error", err)
@@ -143,9 +146,9 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	return c, nil
 }
 
-// wasFiled reports whether the cluster may have accepted the signed message for archive snapshot c. The state lists
-// only the newest such messages, so a message older than a full list also passes. That is needed because brokers stay
-// at an old snapshot while a SIEM export is down.
+// wasFiled reports whether the cluster may have accepted the operator's message for archive snapshot c. The state
+// remembers only the newest fsm.MaxArchived such messages. If that list is full, an older message gets the benefit of
+// the doubt, because a broker keeps using an old snapshot while its SIEM export is down.
 func wasFiled(c *carryover.Carryover, body statement.Archive, newest []fsm.Archived) bool {
 	return slices.ContainsFunc(newest, func(a fsm.Archived) bool { return c.IsNamedBy(a.Body()) }) ||
 		(len(newest) == fsm.MaxArchived && body.Created < newest[0].Body().Created)

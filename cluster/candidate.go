@@ -2,9 +2,10 @@ package cluster
 
 import "github.com/hashicorp/raft"
 
-// heldCandidate describes a raft candidate that is stuck because it still has a leader. The target of a leadership
-// transfer stays a candidate when another broker wins the election, and notes the winner as its leader. If the winner
-// then dies, the candidate refuses to vote for anyone else, and does so for ever if it cannot win itself.
+// heldCandidate describes a node that is stuck as a raft candidate. That happens when the target of a leadership
+// transfer loses the election: it records the winner as its leader, but stays a candidate. If the winner then dies, the
+// node still believes that it has a leader, and refuses to vote for anyone else. Unless it can win an election itself,
+// that lasts for ever.
 type heldCandidate struct {
 	term   uint64
 	leader raft.ServerAddress // empty if the node is not such a candidate

@@ -113,9 +113,10 @@ func (n *Node) askForRoom(ctx context.Context, low bool) {
 // Low reports whether this broker's disk is almost full.
 func (n *Node) Low() bool { return n.reserve.Low() }
 
-// checkRoom refuses a command if there is too little disk space for its urgency. A command that could grant access
-// needs free space on a majority of the brokers. Hosts' reports need half of this broker's reserve to be unused. A
-// leader that is low on space transfers leadership to a broker that is not.
+// checkRoom refuses a command if disk space is too low. Urgent commands, such as revocations, always pass. Hosts'
+// reports pass while at least half of this broker's reserved space is unused. A command that could grant access needs
+// free space on a majority of the brokers. A leader that is low on space transfers leadership to a broker that has
+// enough.
 func (n *Node) checkRoom(urgency fsm.Urgency) error {
 	low := n.Low()
 	n.room.mu.Lock()

@@ -28,14 +28,16 @@ var ErrNoSums = errors.New("the broker is too old to send checksums of events")
 // checksum of all earlier events.
 type fetch func(index, to uint64, before statement.Hash) ([][]byte, error)
 
-// fetchCarryover gets a verified archive snapshot that ends after this broker's last event, but no later than the raft
-// snapshot.
+// fetchCarryover is a function that downloads and verifies an archive snapshot. The result covers more events than this
+// broker has, but no more than the given raft snapshot.
 type fetchCarryover func(snapshot *fsm.State) (*carryover.Carryover, error)
 
-// catchUp fetches the events up to a raft snapshot that another broker sent. It applies them to a copy of this broker's
-// state, or to an archive snapshot if the leader has dropped some. The result must equal the raft snapshot. It holds no
-// lock, because choosing a broker to fetch from reads the state. Raft may apply commands meanwhile, but they produce
-// the same events.
+// catchUp fetches the events that this broker lacks, after another broker has sent it a raft snapshot. To verify the
+// events, it replays them on a copy of this broker's state, and checks that the result equals the snapshot. If the
+// leader has dropped some of them, the replay starts from an archive snapshot instead.
+//
+// It holds no lock, because choosing a broker to fetch from needs to read the state. Raft may apply commands meanwhile,
+// which is safe because they produce the same events.
 func (m *machine) catchUp(snapshot *fsm.State) error {
 	if m.log.Len() >= snapshot.Index() {
 		return nil
@@ -45,7 +47,7 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 			m.log.Len(), storage.ErrDamaged)
 	}
 
-	// Work on a copy of the state, because raft may still deliver the commands behind these events.
+	// Replay the events on a copy, because raft may still apply the commands that produced them to the real state.
 	folded, err := m.copyState()
 	// Flush, so that the event log holds every event that the copied state has applied.
 	if err := errors.Join(err, m.flush()); err != nil {
@@ -104,8 +106,8 @@ func (m *machine) skipArchived(index uint64, snapshot *fsm.State) (*fsm.State, e
 	return c.State()
 }
 
-// catchUpSome applies the next batch of events to folded. It fetches and stores them, unless an earlier attempt has
-// left them on disk.
+// catchUpSome applies the next batch of events to the given state. It reads the events from disk if an earlier attempt
+// stored them, and otherwise fetches and stores them first.
 func (m *machine) catchUpSome(folded *fsm.State, to uint64) error {
 	index := folded.Index()
 	leaves, err := m.log.Read(index, int(min(to-index, catchUpBatch)))
@@ -146,8 +148,8 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 	to = min(to, index+catchUpBatch)
 	want, err := n.peers.Sum(ctx, leader, to)
 	if errors.Is(err, ErrNoSums) {
-		// Without a checksum, only the leader's own events can be trusted. catchUp still checks the snapshot's digest
-		// at the end.
+		// The leader is too old to send a checksum, so events from other brokers cannot be verified. Fetch from the
+		// leader only. catchUp still compares the result with the snapshot's digest.
 		return n.fetchFrom(leader, index, to)
 	}
 	if err != nil {

@@ -41,9 +41,9 @@ func (n *Node) compactEvents() {
 	}
 }
 
-// prepareCompaction reports whether events may be stored in the compressed format, which earlier versions cannot read.
-// It first takes a raft snapshot under the new rules, so that an earlier version refuses to start. Otherwise that
-// version would find events missing and mark the disk as damaged.
+// prepareCompaction reports whether this broker may start to store events in compressed files. Older releases cannot
+// read those files, so after a downgrade they would find events missing and mark the disk as damaged. To prevent that,
+// it first takes a raft snapshot with the new rules version, which makes an older release refuse to start.
 func (n *Node) prepareCompaction(ctx context.Context) bool {
 	if _, end := n.SealedBundles(); end > 0 {
 		return true

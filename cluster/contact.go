@@ -16,9 +16,11 @@ const (
 	askWhyEvery  = 5               // Once in this many rounds, a broker that is not a member asks the others why they refuse it.
 )
 
-// contactMembers dials each member until it has learned that member's disk ID, because only a broker that knew the old
-// ID can detect a replaced disk. A broker that is not a member dials all the others periodically, and their refusals
-// tell it what an operator has to do.
+// contactMembers dials each member until it has learned that member's disk ID. This broker needs the ID to notice later
+// if the member's disk is replaced.
+//
+// If this broker is not a member, it dials all the others periodically instead. Their refusals say what an operator has
+// to do.
 func (n *Node) contactMembers() {
 	again := time.NewTicker(contactEvery)
 	defer again.Stop()

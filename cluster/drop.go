@@ -24,19 +24,22 @@ const (
 	dropRetry = 10 * time.Second // the longest pause after a failure
 )
 
-// These estimate the disk space that dropping archived events needs before it frees any: it first writes a raft
-// snapshot and the archive snapshot. The databases' reserve is refilled from the same space.
+// These constants estimate how much disk space to set aside for dropping archived events. A drop must write a raft
+// snapshot and the archive snapshot before it frees anything. The databases' own reserved space is also refilled from
+// this amount.
 const (
 	spareBase = 16 << 20
-	spareEach = 24 << 10 // for each host and request
+	spareEach = 24 << 10 // additional bytes for each host and each request in the state
 )
 
-// Readers are the parts of a broker that follow its events, and may need some that are about to be dropped.
+// Readers stands for the parts of a broker that consume its events, such as SIEM exports. They must have finished with
+// an event before it is dropped.
 type Readers interface {
 	// Needs returns nil if every reader has finished with the first size events. Otherwise the error says which reader
 	// is waiting, and for what.
 	Needs(size uint64) error
-	// Release durably stores everything that the readers derive from the first size events.
+	// Release prepares the readers for the first size events to be dropped. They write to disk everything that they
+	// have computed from those events.
 	Release(ctx context.Context, size uint64) error
 	// Bytes is about how much Release writes.
 	Bytes() int64
@@ -54,9 +57,9 @@ type dropper struct {
 	replacing chan struct{} // a semaphore that replaceEvents holds
 }
 
-// DropArchived drops the events that an operator has declared archived, until ctx ends. It acts on the operator's
-// signed message only if this broker's own events produce the same archive snapshot. ctx must end before the node is
-// closed.
+// DropArchived deletes events from this broker once an operator has declared them archived. It first rebuilds the
+// archive snapshot from its own events, and deletes nothing unless the result matches what the operator signed. It runs
+// until ctx ends, which must happen before the node is closed.
 func (n *Node) DropArchived(ctx context.Context, readers Readers) {
 	d := &dropper{Node: n, readers: readers, untrue: map[uint64]error{}, replacing: make(chan struct{}, 1)}
 	var freeing sync.WaitGroup
@@ -105,8 +108,9 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 	}
 
 	first := d.First()
-	// Take a new raft snapshot if ours is too old to be used with our archive snapshot. That can happen when the
-	// archive snapshot came from another broker and the later events arrived through the raft log.
+	// Take a new raft snapshot if our last one predates the operator's archive message, because the archive snapshot
+	// cannot be verified against it. That can happen if we downloaded the archive snapshot from another broker, and got
+	// the later events through the raft log.
 	needsSnapshot := first > 0 && len(due) > 0 && d.machine.snapshotted.Load() <= due[len(due)-1].Index
 
 	due = slices.DeleteFunc(due, func(a fsm.Archived) bool { return a.Body().Size <= first })
@@ -187,8 +191,8 @@ func (d *dropper) freeSpare() error {
 	return storage.FreeSpare(d.machine.disk.Dir)
 }
 
-// replaceEvents replaces archived events with their archive snapshot. If release is set, the readers first store what
-// they need from those events.
+// replaceEvents stores archive snapshot c and deletes the events that it covers. If release is true, it first calls
+// Readers.Release, so that the readers can save what they need from those events.
 func (d *dropper) replaceEvents(ctx context.Context, c *carryover.Carryover, release bool) error {
 	d.replacing <- struct{}{}
 	defer func() { <-d.replacing }()
@@ -207,9 +211,10 @@ func (d *dropper) replaceEvents(ctx context.Context, c *carryover.Carryover, rel
 	return nil
 }
 
-// snapshotBehind takes a raft snapshot before the first size events are dropped. It contains the operator's signed
-// message, which a receiving broker needs to verify the archive snapshot. The raft log is cut to no more commands than
-// there are events left, so that a new broker is not sent the archived ones.
+// snapshotBehind takes a raft snapshot in preparation for dropping the first size events. The snapshot contains the
+// operator's archive message, which a broker that receives it needs to verify the archive snapshot. The raft log is
+// also shortened to at most as many entries as there will be events left, so that a new broker is not sent archived
+// commands.
 func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 	usual := n.raft.ReloadableConfig()
 	short := usual

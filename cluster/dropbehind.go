@@ -13,10 +13,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A follower whose disk is full cannot store the entry that would let it drop archived events. It gets the operator's
-// statement from the leader instead, and checks it against its own policy, clock and events.
+// This file lets a follower with a full disk drop archived events. The operator's archive message normally arrives in a
+// raft entry, which such a follower cannot store. It therefore downloads the message from the leader, and checks it
+// against its own policy, clock and events.
 
-// releaseWait is how long to retry dropping events while the Readers recover from a full disk.
+// releaseWait is how long dropOnFullDisk keeps retrying. The components that read events may need time to recover from
+// the full disk before they can save their data.
 const releaseWait = 30 * time.Second
 
 // leadersArchive is the leader's archive snapshot, with the operator's verified message that authorises it.
@@ -103,8 +105,9 @@ func (d *dropper) checkArchive(ctx context.Context, body statement.Archive) erro
 	return err
 }
 
-// readCaughtUp calls fn with a state that has all stored events. After a restart, raft applies nothing until it can
-// store an entry, so the machine's own state may be much older.
+// readCaughtUp calls fn with a state that includes every event on disk, replaying events on a copy if necessary.
+// m.state can be far behind after a restart on a full disk, because raft applies nothing until it can store a new
+// entry.
 func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
 	stored := m.log.Len()
 	isBehind := false
@@ -135,7 +138,8 @@ func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
 func (d *dropper) dropOnFullDisk(ctx context.Context, c *carryover.Carryover) error {
 	d.machine.full.isFreeing.Store(true)
 	defer d.machine.full.isFreeing.Store(false)
-	// If events are missing, the readers get their data from other brokers, as they do on a new broker.
+	// The readers can save their data only if this broker has all of the archived events. Otherwise they copy the data
+	// from other brokers, as they do on a new broker.
 	hasAll := c.Size() < d.machine.log.Len()
 	if err := d.freeSpare(); err != nil {
 		return err

@@ -13,21 +13,24 @@ import (
 )
 
 const (
-	fullRetry   = 250 * time.Millisecond
-	freeingWait = 30 * time.Second // how long a write waits for DropArchived, which starts after the node
+	fullRetry = 250 * time.Millisecond
+	// freeingWait is how long a failed write waits for DropArchived to take its request for space. DropArchived starts
+	// later than the node, so it may not be running yet.
+	freeingWait = 30 * time.Second
 )
 
-// fullDisk connects the writes that fail for lack of space with freeFullDisk.
+// fullDisk lets a write that failed on a full disk ask the freeFullDisk goroutine to free some space.
 type fullDisk struct {
 	requests chan chan struct{} // requests to free space; each inner channel is closed after one attempt
-	// isFreeing is set while archived events are being dropped. It stops data from the leader from filling the spare
-	// space.
+	// isFreeing is true while archived events are being dropped on a full disk. Data from the leader is refused
+	// meanwhile, so that it does not use up the space that was released for the drop.
 	isFreeing atomic.Bool
 }
 
 var errFreeing = &fs.PathError{Op: "write", Path: storage.SpareFile, Err: syscall.ENOSPC}
 
-// write stores something that the leader has sent, and will send again if the disk is full.
+// write runs a callback that stores data from the leader, and asks for space if the disk is full. It does not retry,
+// because the leader will send the data again.
 func (f *fullDisk) write(do func() error) error {
 	if f.isFreeing.Load() {
 		return errFreeing
@@ -35,7 +38,7 @@ func (f *fullDisk) write(do func() error) error {
 	return f.note(do())
 }
 
-// note asks freeFullDisk for space if err means that the disk is full. It returns err.
+// note returns err unchanged. If err means that the disk is full, it also wakes the freeFullDisk goroutine.
 func (f *fullDisk) note(err error) error {
 	if storage.IsFull(err) {
 		select {
@@ -46,8 +49,8 @@ func (f *fullDisk) note(err error) error {
 	return err
 }
 
-// appendOrFree is like append, for callers that stop the broker on failure. If the disk is full, it asks for space and
-// retries the write until that one attempt to free space has finished.
+// appendOrFree is like append, but tries harder, because its callers stop the broker if it fails. On a full disk, it
+// asks freeFullDisk to drop archived events, and keeps retrying the write until that attempt has finished.
 func (m *machine) appendOrFree(index uint64, leaves [][]byte) error {
 	err := m.append(index, leaves)
 	if !storage.IsFull(err) || !m.hasArchive() {

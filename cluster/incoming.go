@@ -11,10 +11,12 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// incomingSnapshots is a snapshot store that completes a snapshot from another broker only after the snapshot's events
-// are on this disk. Fetching them in Restore would be too late, because raft completes the snapshot first. A crash in
-// between would leave a snapshot that is ahead of events.db, and failed attempts would replace the snapshots from which
-// this broker can start.
+// incomingSnapshots wraps raft's snapshot store. When another broker sends a snapshot, it fetches the missing events
+// before it marks the snapshot as complete.
+//
+// Fetching them in machine.Restore would be too late, because raft calls that after completing the snapshot. A crash in
+// between would leave a snapshot that is ahead of events.db. Repeated failures would also push out the older snapshots,
+// from which this broker can still start.
 type incomingSnapshots struct {
 	storage.CheckedSnapshots
 	node *Node
@@ -44,7 +46,8 @@ type incomingSink struct {
 	unflushed   int // bytes written since the last flush
 }
 
-// Write writes some of the state.
+// Write appends data to the snapshot. If the snapshot is from another broker, it also keeps the data in memory for
+// fetchEvents.
 func (s *incomingSink) Write(data []byte) (n int, err error) {
 	err = s.node.machine.full.write(func() error {
 		n, err = s.SnapshotSink.Write(data)
@@ -61,7 +64,8 @@ func (s *incomingSink) Write(data []byte) (n int, err error) {
 	return n, err
 }
 
-// Close gets the events, and then completes the snapshot.
+// Close completes the snapshot. If the snapshot is from another broker, it first fetches the events that this broker
+// lacks.
 func (s *incomingSink) Close() error {
 	if !s.own {
 		if err := s.node.machine.full.write(s.fetchEvents); err != nil {
@@ -91,7 +95,8 @@ func (s *incomingSink) fetchEvents() error {
 	return nil
 }
 
-// adoptSnapshot makes raft's log agree with a snapshot that is complete on this disk, and tells the transport of it.
+// adoptSnapshot is called once a snapshot is complete on disk. It deletes raft log entries that conflict with the
+// snapshot, and tells the transport the snapshot's index.
 func (n *Node) adoptSnapshot(index, term uint64) error {
 	err := n.machine.disk.Do(storage.RaftFile, func() error {
 		return storage.DropUnlessHolds(seamedLog{n.entries, n.seams}, index, term)

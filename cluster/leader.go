@@ -58,9 +58,11 @@ func (n *Node) watchLeadership() {
 	}
 }
 
-// spaceSnapshots makes snapshots of a large state rarer, so that their cost for each command stays the same.
+// spaceSnapshots sets the number of commands between raft snapshots. That number grows with the size of the state, so
+// that the average cost of snapshots per command stays constant.
 func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
-	_ = n.machine.read(func(state *fsm.State) { // a failed node takes no snapshots, so the error is ignored
+	// The read fails only after a fatal error, when the node takes no more snapshots anyway.
+	_ = n.machine.read(func(state *fsm.State) {
 		replayed := state.Chain().Ref().Revision - state.RevisionAfter(n.machine.snapshotted.Load())
 		if replayed > maxReplayedRevisions && state.Rules() >= feature.PackedSnapshots {
 			config.SnapshotThreshold = 1
@@ -223,9 +225,11 @@ func (n *Node) tryHandOver() {
 	}
 }
 
-// transferLeadership asks raft to transfer leadership. On a second call in the same term, this broker steps down
-// instead. The first transfer may still be waiting for a slow follower, and a second one can then block inside raft for
-// ever, after which raft refuses every entry whenever this process leads again.
+// transferLeadership asks raft to transfer leadership. If it is called again in the same term, this broker steps down
+// instead.
+//
+// That avoids a deadlock in raft. If the first transfer is still waiting for a slow follower, a second one can block
+// for ever. Raft would then refuse every entry whenever this process became the leader again.
 func (n *Node) transferLeadership(to transport.Seat) raft.Future {
 	term := n.raft.CurrentTerm()
 	if n.transferTerm.Swap(term) != term {

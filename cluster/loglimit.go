@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	usualEntry   = 4 << 10 // bytes; raft's limits count entries, and assume entries smaller than this
+	usualEntry   = 4 << 10 // entry size, in bytes, that the limits on the raft log's length assume
 	entrySamples = 16
 )
 
@@ -41,9 +41,9 @@ const deleteStep = 1024
 // steppedLog is a log store that deletes old entries without holding up new ones.
 type steppedLog struct{ raft.LogStore }
 
-// DeleteRange deletes a range at either end of the raft log. Old entries are deleted in short transactions, because a
-// snapshot of a large state covers 200 000 entries. The newest entries are deleted in one transaction, so that a crash
-// leaves no gap.
+// DeleteRange deletes the oldest or the newest entries of the raft log. After a snapshot there can be 200 000 old
+// entries to delete, so that is split into short transactions. The newest entries are deleted in a single transaction,
+// so that a crash cannot leave a gap in the log.
 func (s steppedLog) DeleteRange(first, last uint64) error {
 	log := s.LogStore
 	oldest, errFirst := log.FirstIndex()

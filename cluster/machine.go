@@ -58,7 +58,8 @@ func newMachine(log *storage.EventLog, disk *storage.FailStop, now func() statem
 		failed: make(chan struct{}), folded: make(signal, 1), awaited: make(signal, 1)}
 }
 
-// setFetch sets how to get missed events, once other brokers can be reached.
+// setFetch sets the functions that download missing events and archive snapshots. It is called once the node can reach
+// other brokers.
 func (m *machine) setFetch(events fetch, archived fetchCarryover) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -72,8 +73,9 @@ type applied struct {
 	err     error
 }
 
-// Apply decides one committed command and applies its events to the state. It locks out readers only for the second
-// step, which is safe because no other goroutine changes the state.
+// Apply handles one committed command in two steps: it computes the command's events, and then applies them to the
+// state. Only the second step takes the write lock. The first can read the state without it, because no other goroutine
+// changes the state.
 func (m *machine) Apply(entry *raft.Log) any {
 	m.seams.pass(PointApply)
 	if err := m.stopped(); err != nil {
@@ -148,7 +150,8 @@ func (m *machine) notifyGrown() {
 	m.changed = make(chan struct{})
 }
 
-// checkClock logs, at most once a minute, that a leader stamps times well ahead of this broker's clock.
+// checkClock logs an error if the leader's timestamp on a command is well ahead of this broker's clock. It logs at most
+// once a minute.
 func (m *machine) checkClock(at statement.Time) {
 	now := m.now()
 	if at <= now.Add(event.MaxSkew) || (now < m.clockLogged.Add(60) && now >= m.clockLogged) {
@@ -159,14 +162,14 @@ func (m *machine) checkClock(at statement.Time) {
 		"stamped", at, "clock", now)
 }
 
-// fail stops the machine.
+// fail stops the state machine permanently after a fatal error. Only the first cause is kept.
 func (m *machine) fail(cause error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stop(cause)
 }
 
-// stop stops the machine. The caller holds mu.
+// stop is like fail, for a caller that already holds mu.
 func (m *machine) stop(cause error) {
 	if m.cause == nil {
 		m.cause = cause

@@ -27,8 +27,9 @@ type memberChanges struct {
 	giveVote []transport.Seat // non-voting members to promote
 }
 
-// memberChangesOf compares the members in the state with seats, raft's configuration. A founding broker is never added,
-// because its disk has either been a member since the first entry or was removed permanently.
+// memberChangesOf returns the changes that would make raft's configuration (seats) match the members in the state. It
+// never adds a founding broker. Founders are in the configuration from the start, so one that is missing was removed
+// permanently.
 func memberChangesOf(state *fsm.State, seats []transport.Seat) memberChanges {
 	var p memberChanges
 	in := map[transport.Seat]bool{}
@@ -56,8 +57,8 @@ func memberChangesOf(state *fsm.State, seats []transport.Seat) memberChanges {
 	return p
 }
 
-// reconcileMembers makes one change to raft's configuration, towards the members that the log lists. It reports whether
-// more is to be done soon. Only the leader calls it.
+// reconcileMembers adds, removes or promotes one raft member, to bring raft's configuration closer to the membership in
+// the audit log. It returns true if it should be called again soon. Only the leader calls it.
 func (n *Node) reconcileMembers(ctx context.Context) bool {
 	if n.foundedTerm != n.raft.CurrentTerm() || n.confirmLeading(ctx) != nil {
 		return false
@@ -121,7 +122,8 @@ func (n *Node) logChange(seat transport.Seat, err error, done, failed string) {
 	n.log.Warn(done, "broker", seat.Name, "disk", seat.Disk)
 }
 
-// logVoteKept logs, at most once a minute, why a broker keeps its vote or does not get it yet.
+// logVoteKept logs why a voter cannot be removed yet, or a non-voter cannot be promoted yet. It logs at most once a
+// minute for each broker.
 func (n *Node) logVoteKept(seat transport.Seat, what string, votes, answer int) {
 	if n.admission.MayLog("vote", seat.Name) {
 		n.log.Error(what, "broker", seat.Name, "disk", seat.Disk, "voters", votes, "reachable", answer)
@@ -135,9 +137,9 @@ func (n *Node) addMember(seat transport.Seat) bool {
 	return true
 }
 
-// giveVote promotes a member to voter once it has reported twice in a row that it has caught up, provided that a
-// majority of the resulting voters is reachable. The member must also have stored the raft entry that added it, because
-// until then it refuses to vote for any candidate.
+// giveVote promotes a non-voting member to voter, on three conditions. The member has reported twice in a row that it
+// has caught up. It has stored the raft entry that added it, without which it would refuse to vote. And a majority of
+// the resulting voters is reachable.
 func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool {
 	for _, seat := range rise {
 		if !n.hasCaughtUp(ctx, seat) {

@@ -49,9 +49,11 @@ type Node struct {
 	seams       Seams
 	log         *slog.Logger
 	leaderIndex sharedQuestions
-	hostsIndex  sharedQuestions // combines all hosts' streams into one caller of leaderIndex
-	reserve     *storage.Reserve
-	room        room
+	// hostsIndex queues the reads of host streams, so that together they take only one place in the queue of
+	// leaderIndex.
+	hostsIndex sharedQuestions
+	reserve    *storage.Reserve
+	room       room
 	// Distrusted holds the brokers that failed to send the leader's events, which fetch then skips. Only raft's
 	// goroutine uses it.
 	distrusted   map[statement.BrokerName]bool
@@ -69,8 +71,10 @@ type Node struct {
 	transferTerm atomic.Uint64 // the term in which raft was last asked to transfer leadership
 
 	// Only watchLeadership uses these fields, while this node leads.
-	foundedTerm uint64                    // the last term in which fileFounding succeeded
-	caughtUp    map[transport.Seat]uint64 // raft's last index when a member first answered that it has caught up
+	foundedTerm uint64 // the last term in which fileFounding succeeded
+	// caughtUp has the non-voters that have reported catching up, each with raft's last index at that moment. They must
+	// store that entry before they are promoted.
+	caughtUp map[transport.Seat]uint64
 
 	mu sync.Mutex // guards the fields below
 	// barrierTerm is the term in which this node, as leader, finished applying all entries of earlier terms, or 0.
@@ -199,8 +203,9 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	return nil
 }
 
-// startRaft starts raft. Before it starts any goroutine, raft reads the entries after the newest snapshot that it can
-// load, and panics if one is missing or malformed. Any other panic is a bug, and keeps its stack trace.
+// startRaft starts raft, and turns a panic over a missing or malformed log entry into ErrDamaged. Recovering is safe,
+// because raft reads the entries after its snapshot before it starts any goroutine. Any other panic is a bug, and is
+// passed on with its stack trace.
 func (n *Node) startRaft(config *raft.Config, log raft.LogStore, values raft.StableStore,
 	snapshots raft.SnapshotStore) (err error) {
 	defer func() {
@@ -251,7 +256,9 @@ func (n *Node) Sum(events uint64) (statement.Hash, error) {
 			return statement.Hash{}, unavailable(err)
 		}
 	}
-	if events > n.First() { // Verify the stored checksum first: a corrupt one would make the caller distrust every other broker.
+	// Read the last event first, which verifies the stored checksum. The caller checks other brokers' events against
+	// our checksum, so a corrupt one would make it distrust them all.
+	if events > n.First() {
 		if _, _, err := n.Events(events-1, 1); err != nil {
 			return statement.Hash{}, err
 		}

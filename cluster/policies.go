@@ -16,12 +16,13 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// policiesKey is the raft.db key of the policy revisions that this broker knows. The value is knownPolicies.scanned in
-// eight bytes, followed by the output of policy.Save. A release that cannot read it finds the policies in the events.
+// policiesKey is the raft.db key under which this broker caches the policy revisions that it knows. The value is an
+// 8-byte count of the events searched so far, followed by the output of policy.Save. A release that does not understand
+// this format searches the events for the policies instead.
 var policiesKey = []byte("pim-policies")
 
-// policiesScan is how many events are read at once when looking for policies at startup. The policies are also saved
-// again after this many events, so one batch is enough unless the broker crashed.
+// policiesScan is how many events are read at once when searching them for policies at startup. The search position is
+// also saved after this many events, so startup needs only one batch unless the broker crashed.
 const policiesScan = 4096
 
 // knownPolicies are the policy revisions that this broker knows without a leader: those it was set up with, those in
@@ -48,8 +49,8 @@ func (n *Node) openPolicies() error {
 	return n.policies.catchUp(n.machine.log)
 }
 
-// catchUp reads the stored policies and those that later events adopted. Stored policies that were altered are read
-// from the events again.
+// catchUp loads the policies that are cached in raft.db, and then searches the newer events for further revisions. If
+// the cache is corrupt, it ignores the cache and relies on the events.
 func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 	data, err := p.store.Get(policiesKey)
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) && !errors.Is(err, storage.ErrDamaged) {
@@ -68,8 +69,8 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 		p.scanned = max(p.scanned, binary.BigEndian.Uint64(data))
 	}
 
-	// Unscanned events were dropped, because this broker stopped while catching up. Read their policies from the
-	// archive snapshot.
+	// If some events were dropped before we searched them, get their policies from the archive snapshot. That happens
+	// if this broker was stopped while catching up.
 	if p.scanned < log.First() {
 		c, err := log.Carryover()
 		if err != nil {
@@ -114,16 +115,18 @@ func (p *knownPolicies) newest() policy.Chain {
 	return p.chain
 }
 
-// learn extends the chain with revisions that were in force. It skips known revisions, and stops at the first that is
-// not a valid successor.
+// learn adds policy revisions that are known to have taken effect. It skips those that it already has, and stops at the
+// first that does not validly extend the chain.
 func (p *knownPolicies) learn(proofs []statement.Proof) error {
 	return p.extend(proofs, policy.Chain.Adopt)
 }
 
-// learnFromPeer is like learn, for revisions that another broker sent. A revision that custodians signed instead of the
-// stewards is not accepted until the log adopts it, because a compromised broker with stolen keys could otherwise add
-// brokers at once. The peer is trusted to have enforced the stewards' delay, because a broker that was offline must be
-// able to learn a new leader's key.
+// learnFromPeer is like learn, for revisions that another broker sent. A revision may have to wait before it takes
+// effect, and we cannot tell whether it has.
+//
+// If stewards signed it, we trust the peer on that, because a broker that was offline must be able to learn a new
+// leader's key. If custodians signed it, we wait until it appears in our own log. Otherwise a compromised broker with
+// stolen custodian keys could add brokers without any delay.
 func (p *knownPolicies) learnFromPeer(proofs []statement.Proof) error {
 	return p.extend(proofs, policy.Chain.CatchUp)
 }
@@ -135,9 +138,9 @@ func (p *knownPolicies) extend(proofs []statement.Proof, step policy.Step) (err 
 	return err
 }
 
-// followLog switches to the chain that the log has adopted, unless that is a prefix of the known chain. It reports
-// whether it switched. The two can differ if a peer sent a revision that was later stopped, or the other side of a
-// fork.
+// followLog replaces the known policy revisions with those that the audit log has adopted, unless they are all known
+// already. It reports whether it replaced them. The two chains can conflict if a peer sent a revision that was later
+// cancelled, or one that competed with the adopted revision.
 func (p *knownPolicies) followLog(adopted policy.Chain) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -148,8 +151,8 @@ func (p *knownPolicies) followLog(adopted policy.Chain) bool {
 	return true
 }
 
-// save stores the adopted policies if they changed the known chain, or if policiesScan events have been added since the
-// last save.
+// save writes the policies that the audit log has adopted to raft.db. It skips the write if they were already known and
+// fewer than policiesScan events have passed since the last save.
 func (p *knownPolicies) save(adopted policy.Chain, events uint64) error {
 	if !p.followLog(adopted) && events < p.scanned+policiesScan {
 		return nil

@@ -14,17 +14,18 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// handOverEvery is how often a leader tries to hand over because of its clock or its disk.
+// handOverEvery is the minimum time between attempts to transfer leadership because of a wrong clock or a full disk.
 const handOverEvery = 5 * time.Second
 
-// Propose lets the cluster decide a command and returns the answer. The node stamps the time itself. Refusals are
-// *broker.Error. Unavailable means that the outcome is unknown: propose the same again, which is harmless. A node that
-// does not lead returns fsm.ErrNotLeader and has done nothing.
+// Propose timestamps a command, submits it to the cluster, and returns the outcome. A refusal is a *broker.Error. After
+// an Unavailable error the outcome is unknown, and it is safe to propose the same command again. If this node is not
+// the leader, Propose does nothing and returns fsm.ErrNotLeader.
 //
-// A command that would change nothing (a repeated statement, or one of an unknown signer) is answered from committed
-// state and never becomes a raft entry. So only members of the deployment can fill the log.
+// A command that would change nothing, such as a replay or a message from an unknown key, is answered from the
+// committed state without a raft entry. Outsiders therefore cannot fill the log.
 func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
-	// Propose one revision at a time, so that the preview detects which of two concurrent revisions lost.
+	// Propose only one policy revision at a time. If two are submitted concurrently, the dry run of the second then
+	// sees that the first has won.
 	if command.Kind == fsm.AdoptPolicy {
 		select {
 		case n.adopting <- struct{}{}:
@@ -59,9 +60,9 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	}
 
 	var err error
-	// A command that produces events needs no linearizable read, because its commit confirms the leadership. Refusals
-	// take the same path as successes. Otherwise a caller could guess TOTP codes and hang up early, and wrong guesses
-	// would not be counted.
+	// Do a dry run on the local state. If the command produces events, committing them will prove that this node still
+	// leads, so the slower linearizable read can be skipped. Logged refusals skip it too. If they were slower than
+	// successes, a caller could guess TOTP codes and hang up before a wrong guess was counted.
 	if !n.readIfLeading(preview) || !changes || n.Low() {
 		err = look(ctx, preview)
 	}
@@ -73,16 +74,16 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 		return fsm.Outcome{}, err
 	}
 
-	// Keep a policy revision that lost a race out of the log. Before rules version 9, logging it would stop all new
-	// grants.
+	// Answer without a raft entry if nothing would change, or if a policy revision lost the race against another one.
+	// Before rules version 9, logging such a revision would stop all new grants.
 	if !changes || errors.Is(idle.err, fsm.ErrLostRace) {
 		return idle.outcome, idle.err
 	}
 	if err := n.checkRoom(urgency); err != nil {
 		return fsm.Outcome{}, err
 	}
-	// Do not spend reserved disk space on logging refusals. Wrong TOTP codes are the exception, or codes could be
-	// guessed without limit.
+	// On an almost full disk, return a refusal without logging it, to save the reserved space. A wrong TOTP code is
+	// still logged, because otherwise codes could be guessed without limit.
 	if idle.err != nil && n.Low() && broker.ReasonOf(idle.err).Code != "code-wrong" {
 		return idle.outcome, idle.err
 	}
@@ -90,7 +91,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	return n.apply(ctx, command)
 }
 
-// apply makes a command a raft entry and waits for its result.
+// apply appends a command to the raft log, and waits for the state machine's result.
 func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
 	data, err := storage.EncodeEntry(command)
 	if err != nil {
@@ -116,7 +117,8 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	return answer.outcome, answer.err
 }
 
-// handOverForTime lets another broker lead, whose clock may be right.
+// handOverForTime requests a leadership transfer because this broker's clock is behind the last event's time. Another
+// broker's clock may be right.
 func (n *Node) handOverForTime(why error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

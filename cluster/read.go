@@ -37,9 +37,11 @@ func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error 
 	return n.showState(err, fn)
 }
 
-// ReadLinearizableForHost is ReadLinearizable for the streams of hosts, of which thousands read at the same moment. They
-// have their own queue, so that no other read waits behind them. Time in that queue does not count towards readTimeout,
-// because hosts that reconnect would only add to the load. Without a leader, a read can therefore take twice as long to fail.
+// ReadLinearizableForHost is like ReadLinearizable, but for host streams. Thousands of those read at the same moment,
+// so they have a separate queue, and other reads do not wait behind them.
+//
+// Time in that queue does not count towards readTimeout, because hosts that timed out would reconnect and add to the
+// load. Without a leader, a read can therefore take twice as long to fail.
 func (n *Node) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error {
 	_, err := n.hostsIndex.wait(ctx)
 	return n.showState(err, fn)
@@ -51,7 +53,9 @@ func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)
 		return &broker.Error{Kind: broker.Unavailable, Msg: "this broker is not the leader", Hint: "try again in a moment",
 			Err: fsm.ErrNotLeader}
 	}
-	defer n.announceCommit() // the caller may be a follower that is waiting for the newest commit
+	// Send the commit index to the followers right away. The caller may be a follower, whose own read is waiting for
+	// that commit.
+	defer n.announceCommit()
 	return n.showState(n.confirmLeading(ctx), fn)
 }
 
@@ -118,8 +122,8 @@ func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	})
 }
 
-// ReadStaleUnsynced calls fn with this node's applied state, for metrics. Unlike ReadStale, it does not wait for the
-// disk, and it shows a restored state before the restore is committed.
+// ReadStaleUnsynced calls fn with this node's current state, and is meant for metrics. Unlike ReadStale, it does not
+// wait until the state's events are on disk, and it does not hide the state while a restore from backup is uncommitted.
 func (n *Node) ReadStaleUnsynced(fn func(*fsm.State)) error { return n.machine.read(fn) }
 
 // Chain returns the policy revisions that this node knows, even without a leader. Use them only to find and
@@ -140,7 +144,7 @@ func (n *Node) Leader() statement.BrokerName {
 	return statement.BrokerName(name)
 }
 
-// Ready waits until this node can answer for the cluster.
+// Ready waits until this node can serve linearizable reads.
 func (n *Node) Ready(ctx context.Context) error {
 	retry := time.NewTicker(readyEvery)
 	defer retry.Stop()
@@ -157,9 +161,10 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 }
 
-// readIndex returns how many events a state needs to include every write acknowledged before the call. It retries until
-// ctx ends, since an election may be under way. It also waits for those events on behalf of all readers, because
-// otherwise every event would wake thousands of them.
+// readIndex asks the leader for its event count, and waits until this node has applied that many events. The state then
+// includes every write acknowledged before the call. It retries until ctx ends, since an election may be under way.
+//
+// It waits once on behalf of all readers. If each reader waited by itself, every event would wake thousands of them.
 func (n *Node) readIndex(ctx context.Context) (uint64, error) {
 	retry := time.NewTicker(askEvery)
 	defer retry.Stop()
@@ -194,9 +199,9 @@ func (n *Node) askLeader(ctx context.Context) (uint64, error) {
 	return n.peers.Index(ctx, leader)
 }
 
-// confirmLeading returns nil if this node leads and has applied everything that was committed before the call. The
-// leader's lease alone does not make reads linearizable. Nor does a majority's confirmation alone, because a follower
-// may apply and serve a committed entry before the leader does.
+// confirmLeading makes it safe to serve a linearizable read as the leader. First, a majority must confirm that this
+// node still leads, because the leader's lease is no guarantee. Second, it waits until this node has applied everything
+// that was committed before the call, because a follower may already have shown those entries to a client.
 func (n *Node) confirmLeading(ctx context.Context) error {
 	term := n.raft.CurrentTerm()
 	last := n.raft.LastIndex()
@@ -226,8 +231,9 @@ func (n *Node) confirmLeading(ctx context.Context) error {
 	return nil
 }
 
-// verifyLeader waits until a majority has answered a request that was sent after the call. Raft's VerifyLeader also
-// counts answers to earlier requests, and their senders may have elected another leader since.
+// verifyLeader waits until a majority has confirmed this node's leadership, in response to requests that were sent
+// after the call began. Raft's own VerifyLeader is not enough, because it also counts responses to earlier requests.
+// The followers that sent those may have elected another leader since.
 func (n *Node) verifyLeader(ctx context.Context, term uint64) error {
 	if n.seams.Verify != nil {
 		return await(ctx, n.seams.Verify(n.raft))

@@ -10,8 +10,8 @@ import (
 // of it in the run queue, raft would miss its heartbeats.
 const wokenAtOnce = 32
 
-// sharedQuestions lets many readers share one question to the leader. Each reader gets the answer to a question that
-// was asked after it began to wait.
+// sharedQuestions lets many concurrent reads share one query for the leader's event count. A read never joins a query
+// that is already in flight, so the answer is never older than the read.
 type sharedQuestions struct {
 	ask func(context.Context) (uint64, error)
 
@@ -22,7 +22,7 @@ type sharedQuestions struct {
 
 // question is one request for the leader's event count, and its answer.
 type question struct {
-	done  chan struct{} // unbuffered; a receive succeeds only after index and err are set
+	done  chan struct{} // readers wait on this unbuffered channel until index and err are set
 	index uint64
 	err   error
 }

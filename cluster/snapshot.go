@@ -51,7 +51,7 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 	return nil
 }
 
-// frozenState is a state on its way into a snapshot.
+// frozenState implements raft.FSMSnapshot. It holds a point-in-time copy of the state, which Persist writes to disk.
 type frozenState struct {
 	of     *machine
 	state  *fsm.Frozen
@@ -82,5 +82,5 @@ func (f frozenState) Persist(sink raft.SnapshotSink) error {
 	return err
 }
 
-// Release has nothing to release.
+// Release implements raft.FSMSnapshot, and does nothing.
 func (f frozenState) Release() {}

@@ -14,8 +14,8 @@ const (
 // progress is raft's current term and commit index.
 type progress struct{ term, commit uint64 }
 
-// expectCommit notes that raft is about to get an entry. Raft's own last index does not show an entry that it refuses,
-// or one that waits for this broker's disk.
+// expectCommit tells watchCommits that an entry is about to be submitted to raft, so a commit should follow. Raft's
+// LastIndex is not enough to detect that, because it omits an entry that raft refuses or is still writing to disk.
 func (n *Node) expectCommit() { n.expected.Store(n.raft.LastIndex() + 1) }
 
 // watchCommits makes a leader step down if it cannot commit, until the node closes. Raft itself keeps a leader for as
@@ -42,8 +42,8 @@ func (n *Node) watchCommits() {
 		stalled += stallEvery
 		switch {
 		case stalled < stallTimeout:
-			// Raft may have refused the entry for a temporary reason, and the caller may never retry. Test with a
-			// barrier whether commits work.
+			// Submit a no-op entry to test whether commits work. Raft may just have refused the expected entry for a
+			// temporary reason, and if nobody retried it, that would look like a stall.
 			n.raft.Barrier(time.Millisecond)
 		case stalled == stallTimeout && !n.alone():
 			n.log.Error("STALLED: the leader cannot commit and is stepping down; check the brokers' disks",

@@ -15,7 +15,7 @@ import (
 // not wait for the write, because the raft log can recreate the events after a crash. Snapshots, checkpoints and
 // checksums do wait, because the next start compares them with events.db.
 const (
-	storeDelay  = 100 * time.Millisecond // how long a batch grows while nobody waits for it
+	storeDelay  = 100 * time.Millisecond // how long to collect events before a write, unless a caller is waiting
 	maxUnstored = 4096                   // Apply blocks while more events than this are unwritten
 )
 
@@ -29,9 +29,9 @@ func (s signal) set() {
 	}
 }
 
-// batchedKinds are the frequent commands, whose events are stored in batches. Other commands' events are stored before
-// they are applied, because the node acts on them at once. For example, once it refuses a broker's old key, it must
-// still know the new key after a crash.
+// batchedKinds lists the frequent commands, whose events are applied first and written to disk later, in batches. For
+// all other commands, the events are written first, because the node acts on them at once. For example, once the node
+// has started to refuse a broker's old key, a crash must not make it forget the new key.
 var batchedKinds = []fsm.CommandKind{fsm.FileRequest, fsm.FileDecision, fsm.IssueCertificate, fsm.EndAccess,
 	fsm.EnrolHost, fsm.ReportHost}
 
@@ -41,7 +41,8 @@ func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]by
 		if err := m.flush(); err != nil {
 			return err
 		}
-		// Write the events now. storeEvents will later find them on disk and only compare them.
+		// Write these events before applying them. They are still queued below, which is harmless, because appending a
+		// stored event again only compares it.
 		if err := m.appendOrFree(m.state.Index(), leaves); err != nil {
 			return err
 		}
@@ -59,7 +60,8 @@ func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]by
 	return m.waitForStored(max(m.state.Index(), maxUnstored) - maxUnstored)
 }
 
-// append stores events. It may run beside catchUp, which stores events of an incoming snapshot.
+// append writes events to the event log. It takes a lock, because catchUp may be storing the events for an incoming
+// snapshot at the same time.
 func (m *machine) append(index uint64, leaves [][]byte) error {
 	return m.disk.Do(storage.EventsFile, func() error {
 		return m.seams.write(PointEvents, func() error {
@@ -83,7 +85,9 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 		m.mu.RLock()
 		empty := len(m.unstored) == 0
 		m.mu.RUnlock()
-		if empty { // Do not consume the m.awaited signal yet, because the events that a caller waits for have not arrived.
+		// There is nothing to write yet. Leave any m.awaited signal pending, so that the events that a caller is
+		// waiting for are written without delay when they arrive.
+		if empty {
 			continue
 		}
 

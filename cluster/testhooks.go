@@ -18,13 +18,13 @@ type Seams struct {
 	Pass func(at Point)
 	// Tune changes how raft is run.
 	Tune func(*raft.Config)
-	// NewRaft stands in for raft.NewRaft.
+	// NewRaft is called instead of raft.NewRaft.
 	NewRaft NewRaft
 	// Store changes how raft.db is opened.
 	Store func(*bbolt.Options)
-	// Events changes the event log.
+	// Events holds the test hooks for the event log's storage.
 	Events storage.Hooks
-	// Verify stands in for asking a majority whether this node still leads.
+	// Verify replaces the check in which a majority confirms that this node is still the leader.
 	Verify func(*raft.Raft) raft.Future
 	// Evolve replaces fsm.Evolve, which applies an event to the state.
 	Evolve func(*fsm.State, event.Event)
@@ -34,17 +34,17 @@ type Seams struct {
 type NewRaft func(*raft.Config, raft.FSM, raft.LogStore, raft.StableStore, raft.SnapshotStore,
 	raft.Transport) (*raft.Raft, error)
 
-// Point is a place in the write path.
+// Point names a step in storing or applying data at which a test can inject a delay or a fault.
 type Point string
 
 // The points at which tests can intervene. All except PointApply are disk writes.
 const (
 	PointLog   Point = "raft log"      // writing log entries to raft.db
 	PointVote  Point = "term and vote" // writing raft's term or vote to raft.db
-	PointApply Point = "apply"         // a committed entry, before it is decided
+	PointApply Point = "apply"         // just before the state machine handles a committed entry
 	// PointEvents is the write of a batch of events to events.db.
 	PointEvents   Point = "events"
-	PointSnapshot Point = "snapshot" // a frozen state on its way into a snapshot
+	PointSnapshot Point = "snapshot" // writing a raft snapshot to disk
 	PointSeal     Point = "seal"     // one step that moves events from events.db into sealed files
 	PointDrop     Point = "drop"     // an archive snapshot replaces the archived events
 )
@@ -98,7 +98,7 @@ func (s seamedLog) StoreLogs(entries []*raft.Log) error {
 	return s.seams.write(PointLog, func() error { return s.LogStore.StoreLogs(entries) })
 }
 
-// DeleteRange forgets entries.
+// DeleteRange deletes a range of entries, by way of the test's write hook.
 func (s seamedLog) DeleteRange(first, last uint64) error {
 	return s.seams.write(PointLog, func() error { return s.LogStore.DeleteRange(first, last) })
 }

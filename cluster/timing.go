@@ -10,8 +10,8 @@ import (
 // How raft is run. packaging/doc/dev/cluster.md gives the reasons for the timeouts under "Timing".
 const (
 	snapshotAfter = 2048 // commands between raft snapshots
-	// Take a snapshot once more policy revisions than this follow the last snapshot, because startup has to verify them
-	// again.
+	// maxReplayedRevisions is how many policy revisions may follow the last raft snapshot before a new one is taken
+	// early. Those revisions must be verified again at every start.
 	maxReplayedRevisions = 2
 	trailingCommands     = 10240
 	// snapshotCheck is short so that a broker that restarts every few seconds still takes snapshots. Otherwise it would

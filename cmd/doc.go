@@ -1,3 +1,4 @@
-// Package cmd tests the repository's own rules: imports, the trusted list, comments, the reason for each dependency, and
-// that documents name what exists. Its folders are the programs. Read imports_test.go first.
+// Package cmd has the tests that enforce this repository's conventions. They check imports, the list of trusted code
+// and comments, that each dependency has a stated reason, and that the documents refer only to things that exist. Its
+// subdirectories hold the programs. Read imports_test.go first.
 package cmd

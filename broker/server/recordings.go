@@ -123,8 +123,9 @@ func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 	return piece, err
 }
 
-// checkReadsRecordings accepts only callers who may read the audit log. Holders and approvers are refused, because they
-// could keep the encrypted data until a recipient's key leaks.
+// checkReadsRecordings lets a caller download recordings only if the caller may read the audit log. Having held or
+// approved the grant is not enough. Recordings are encrypted, but such a user could keep a copy until a decryption key
+// leaks.
 func (s *Server) checkReadsRecordings(r *http.Request) error { return s.checkAuditLogAccess(r, true) }
 
 func (s *Server) recordings(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -256,8 +257,8 @@ func (s *Server) keepPieces(ctx context.Context) error {
 
 	isAlone := len(s.member.Chain().Current().Brokers) == 1
 	if isAlone && agreed.Sub(statement.Time(s.lastReadAt.Load())) > statement.Day {
-		// Delete nothing. A single broker's clock may have jumped, and no signed API call has confirmed the time for a
-		// day.
+		// Delete nothing, because the clock may have jumped forward. A lone broker can check its clock only against the
+		// timestamps in users' signed API calls, and it has seen none for a day.
 		return nil
 	}
 	return cmp.Or(s.pieces.Store.Expire(ctx, keep, longest, agreed), s.pieces.Repair(ctx))

@@ -13,7 +13,7 @@ func (a personRead) requestFilter() (func(fsm.Request) bool, error) {
 	switch only := a.request.URL.Query().Get("only"); only {
 	case "":
 		return func(fsm.Request) bool { return true }, nil
-	case api.OnlyOwn: // an SSO user keeps their requests when their name changes
+	case api.OnlyOwn: // match the SSO subject too, so that a renamed user still sees their requests
 		return func(r fsm.Request) bool {
 			return r.Body.Person == a.signer.Person || a.signer.SignIn.SameSubject(r.Asker().SignIn)
 		}, nil

@@ -55,7 +55,8 @@ func (a personRead) find(what string, find func(string) (fsm.Request, error), gr
 		return fsm.Request{}, err
 	}
 
-	// The prefix is ambiguous, but it may match only one of the requests that the caller can see.
+	// Several requests have IDs with this prefix. Search again among those that the caller may see, where the prefix
+	// may be unique.
 	stem := strings.TrimPrefix(strings.TrimPrefix(typed, "r-"), "g-")
 	found := a.concerning(func(r fsm.Request) bool {
 		return strings.HasPrefix(string(r.ID.Stem()), stem) && (!grant || r.Grant != nil)

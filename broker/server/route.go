@@ -64,7 +64,7 @@ func (g checkedRoute) checkQuery(raw string) error {
 	return nil
 }
 
-// maxValues is how often a query parameter may be given.
+// maxValues returns how many times the same query parameter may appear in a URL of this route.
 func (g checkedRoute) maxValues() int {
 	if g.route.Pattern == "GET /v1/host-states" {
 		return api.MaxNamedHosts

@@ -35,16 +35,16 @@ type Cluster interface {
 	// Propose timestamps a command and submits it to the cluster. A refusal is a *broker.Error. After an Unavailable
 	// error the outcome is unknown, and proposing the same command again is harmless.
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
-	// ReadLinearizable calls fn with a state that has everything acknowledged before the call, or fails with
-	// Unavailable. fn must not keep the state.
+	// ReadLinearizable calls fn with a state that includes every write acknowledged before the call. If that is not
+	// possible, it fails with Unavailable. fn must not keep a reference to the state.
 	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
 	// ReadLinearizableForHost is ReadLinearizable in a separate queue for hosts' streams, where it may wait longer.
 	ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error
 	// ReadUnconfirmed calls fn with the local state without confirming leadership, so the state may be stale. A
 	// decision based on it must be confirmed by a commit.
 	ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error
-	// Events returns at most limit committed events from index on, as their leaf bytes, and a channel that is closed
-	// when more are committed.
+	// Events returns at most limit committed events, starting at index, encoded as in the audit log. It also returns a
+	// channel that is closed when more events are committed.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
 	// Sum returns the hash chain's value after the given number of events, which must exist.
 	Sum(events uint64) (statement.Hash, error)
@@ -53,7 +53,8 @@ type Cluster interface {
 	First() uint64
 	// Carryover reads the archive snapshot that replaces the events before First, or returns nil if there is none.
 	Carryover() (*carryover.Carryover, error)
-	// CarryoverProof returns First, and the operator's signed message about the archive snapshot, if there is one.
+	// CarryoverProof returns the number of dropped events, and the operator's signed message that authorises their
+	// archive snapshot. The message is nil if no events were dropped.
 	CarryoverProof() (uint64, *statement.Proof, error)
 }
 
@@ -80,7 +81,7 @@ const (
 	maxHeader     = 56 << 10 // in bytes; enough for two signed messages in base64
 	maxFiling     = 128      // signed messages that are verified and decided at once
 	maxLarge      = 4        // concurrent messages so large that they can only be a policy
-	maxReporting  = 32       // concurrent host reports, which have their own slots
+	maxReporting  = 32       // host reports that are handled at once; they do not count towards maxFiling
 )
 
 // Config is what a server needs.
@@ -109,33 +110,37 @@ type Config struct {
 
 // Server answers every route of package api.
 type Server struct {
-	cluster      Cluster
-	peer         Peer
-	peers        *api.Peers
-	member       Member
-	ca           ssh.Signer
-	identity     ed25519.PrivateKey // decrypts TOTP secrets
-	formerKeys   []ed25519.PrivateKey
-	hooks        *hook.Caller
-	auditLog     audit.Source
-	ownAuditLog  audit.Source
-	published    <-chan struct{}
-	publishWait  time.Duration // how long a host's stream waits for the first checkpoint
-	kept         keptEvents
-	now          func() statement.Time
-	random       io.Reader
-	log          *slog.Logger
-	mux          *http.ServeMux
-	filing       *addressSlots // one slot for each signed message in progress
-	large        *addressSlots // one slot for each large policy in progress
-	reporting    *addressSlots // one slot for each host report in progress
-	sending      *addressSlots // one slot for each large response in progress
-	slotWait     time.Duration // how long takeSlot waits
-	malformed    atomic.Uint64
-	lastReadAt   atomic.Int64 // when a user's signed read last showed that this broker's clock was right
-	streams      streamCounts
-	streamTurns  streamTurns // paces the sending of frames to hosts
-	stateTurns   streamTurns // paces the reading of host states separately, so that heartbeats are not delayed
+	cluster     Cluster
+	peer        Peer
+	peers       *api.Peers
+	member      Member
+	ca          ssh.Signer
+	identity    ed25519.PrivateKey // decrypts TOTP secrets
+	formerKeys  []ed25519.PrivateKey
+	hooks       *hook.Caller
+	auditLog    audit.Source
+	ownAuditLog audit.Source
+	published   <-chan struct{}
+	publishWait time.Duration // how long a host's stream waits for the first checkpoint
+	kept        keptEvents
+	now         func() statement.Time
+	random      io.Reader
+	log         *slog.Logger
+	mux         *http.ServeMux
+	filing      *addressSlots // one slot for each signed message in progress
+	large       *addressSlots // one slot for each large policy in progress
+	reporting   *addressSlots // one slot for each host report in progress
+	sending     *addressSlots // one slot for each large response in progress
+	slotWait    time.Duration // how long takeSlot waits
+	malformed   atomic.Uint64
+	// lastReadAt is when this broker last accepted a user's signed read request. Such requests are timestamped, so this
+	// broker's clock was about right then.
+	lastReadAt  atomic.Int64
+	streams     streamCounts
+	streamTurns streamTurns // paces the sending of frames to hosts
+	// stateTurns paces the reading of the status updates that hosts send. It is separate from streamTurns, so that
+	// those updates do not delay heartbeats.
+	stateTurns   streamTurns
 	hostStreams  hostStreams
 	hostStates   hostStates
 	waker        hostWaker

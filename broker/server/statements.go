@@ -71,10 +71,10 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	}
 
 	if isBatch {
-		release() // a batch already holds a slot from openBatch
+		release() // free the general slot, because openBatch has its own concurrency limit for batches
 	} else if command.Kind == fsm.ReportHost {
-		// Reports move to their own slots. All hosts report a revocation at the same time, and users must not wait
-		// behind them.
+		// Swap the general concurrency slot for one that is only for host reports. After a revocation, all hosts send a
+		// report at the same time, and users must not have to wait behind them.
 		release()
 		releaseReport, err := s.takeSlot(r.Context(), s.reporting, source)
 		if err != nil {
@@ -148,8 +148,8 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		return filed{}, err
 	}
 
-	// Choose the rate limiter and the checks from the local state. Read it again linearizably if staleness could
-	// matter.
+	// Read the state to choose the signer's rate limiter and the checks to run. The first read is cheap but may be
+	// stale, so it is repeated as a linearizable read if stale data could change the outcome.
 	var before uint64
 	var checks *neededChecks
 	var limiter *ratelimit.Limiter
@@ -208,15 +208,17 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 
 	outcome, err := s.cluster.Propose(ctx, command)
 	isSummed := s.refusalSums.count(err, s.now())
-	// An unlogged refusal that called a hook is still charged, to limit calls to the hook.
+	// Refund the rate limit if the message added no event. The exception is a refusal that was only counted, not
+	// logged, after a call to the role's webhook. Refunding that would allow unlimited calls to the webhook.
 	if outcome.Index < before && !(isSummed && command.Checks.Hook != nil) {
 		refund()
 	}
 	return filed{outcome, outcome.Index >= before}, err
 }
 
-// identify returns the claimed sender of a message. It verifies an SSO token, so that the provider's keys are in the
-// audit log by the time the cluster decides. It does not check that a listed key belongs to the user.
+// identify returns the user whom a message names as its sender. If the message has an SSO token, identify verifies the
+// token. That also puts the identity provider's keys in the audit log, where the state machine will need them. Without
+// a token, it does not check that the signing key belongs to the user.
 func (s *Server) identify(ctx context.Context, command fsm.Command, body statement.Body) (fsm.Signer, error) {
 	if body == nil {
 		return fsm.Signer{}, nil
@@ -231,8 +233,8 @@ func (s *Server) identify(ctx context.Context, command fsm.Command, body stateme
 }
 
 // fetchKeysForEnrolment fetches the keys of the cloud provider that signed a host's token, but only if the state
-// machine needs them. A host that returns with its previous token needs none, and the provider may be down. All
-// refusals except Unavailable are left to the cluster.
+// machine needs them. It needs none when a host enrols again with its previous token, so that works while the provider
+// is down. Refusals other than Unavailable are ignored here, because the cluster will check the enrolment itself.
 func (s *Server) fetchKeysForEnrolment(ctx context.Context, command fsm.Command, e statement.Enrolment) error {
 	token, err := statement.Open(e.Token)
 	if err != nil || token.Body.Header().SignIn.IsZero() {

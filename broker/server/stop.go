@@ -9,13 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// lostStopTime is how long after a restore a steward may stop (cancel) a policy revision that the brokers never saw.
-// Hosts submit the revisions that the backup lacked as soon as they reconnect.
+// lostStopTime is how long after a restore a steward may cancel a policy revision that the brokers do not know. The
+// backup may lack a revision that hosts already have, and hosts submit such revisions as soon as they reconnect.
 const lostStopTime = statement.Day
 
-// checkStop checks a "stop", with which one steward cancels a waiting policy revision. The stop must name the waiting
-// revision, and stewards must have signed that revision. Otherwise one steward could cancel a recovery by custodians,
-// or keep using up the next revision number.
+// checkStop checks a "stop", with which a single steward cancels a policy revision that is still waiting to take
+// effect. The stop must name the waiting revision, or one steward could block all changes by using up each next
+// revision number. That revision must be signed by stewards, or one steward could cancel a recovery by the custodians.
 //
 // The state machine cannot check this, because it must accept earlier stops when a cluster is founded or restored.
 func (s *Server) checkStop(ctx context.Context, command fsm.Command) error {

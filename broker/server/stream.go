@@ -19,8 +19,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Limits of watch streams. A stream has no queue but reads the event log as fast as its reader takes it, so a slow
-// reader costs one batch. It is disconnected when a write takes too long, and resumes from the index it reached.
+// Limits of watch streams. A stream has no queue: it reads the next batch of events only after sending the previous
+// one, so a slow client holds just one batch in memory. A client is disconnected if a write takes too long, and can
+// then resume from the index that it had reached.
 const (
 	batch           = 64 // events read at once
 	frameTimeout    = 10 * time.Second
@@ -75,7 +76,7 @@ func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 	}
 
 	decode := event.Decode
-	// Reports are most of the log, and this broker has already validated them.
+	// Decode host reports without validating them again. They make up most of the log, so this saves a lot of work.
 	if event.MayBeKind(leaf[:min(len(leaf), 128)], "HostReported") {
 		decode = event.DecodeUnchecked
 	}
@@ -196,8 +197,8 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	return nil
 }
 
-// watcher identifies the reader of a stream: a user by the signed read in the headers, and otherwise a host by its TLS
-// key.
+// watcher identifies the user or host that is opening a stream. A user sends a signed read request in the HTTP headers.
+// A host sends none, and is identified by its TLS client key.
 func (s *Server) watcher(r *http.Request) (streamReader, error) {
 	if key, shown := hostKey(r); shown && r.Header.Get(api.HeaderProof) == "" {
 		return &hostReader{identity: key, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
@@ -214,17 +215,19 @@ func (s *Server) watcher(r *http.Request) (streamReader, error) {
 
 // stream is one open watch stream to a user or host.
 type stream struct {
-	server   *Server
-	reader   streamReader
-	out      http.ResponseWriter
-	control  *http.ResponseController
-	next     uint64          // index of the first event that is not sent yet
-	copyAt   chan netip.Addr // receives the address of a clone of the host; nil for users
-	blocks   *blockFeed      // nil for users, and for hosts before 0.3.0
-	wakes    *subscription   // nil for users, whose streams examine every event
-	turns    streamTurns     // paces hosts' streams; nil for users
+	server  *Server
+	reader  streamReader
+	out     http.ResponseWriter
+	control *http.ResponseController
+	next    uint64          // index of the first event that is not sent yet
+	copyAt  chan netip.Addr // receives the address of a clone of the host; nil for users
+	blocks  *blockFeed      // nil for users, and for hosts before 0.3.0
+	// Wakes signals when a new event may concern the host. It is nil for a user's stream, which wakes for every event.
+	wakes    *subscription
+	turns    streamTurns // paces hosts' streams; nil for users
 	lastView stateView
-	sentView stateView // the newest read of the state whose events have all been sent
+	// sentView is the newest view of the state that the client has caught up with: all of its events have been sent.
+	sentView stateView
 
 	knownRules int // the newest rules version that the reader supports
 }
@@ -254,8 +257,9 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 	return opening, err
 }
 
-// openAt returns the reader's opening frames, and positions the stream after the state's last event. If the reader has
-// no opening frames, the stream starts with the first event that this broker holds.
+// openAt returns the initial frames, which bring the client up to date with state, and makes the stream continue with
+// the next new event. If this kind of client gets no initial frames, the stream replays all events that this broker
+// holds instead.
 func (st *stream) openAt(state *fsm.State, seen uint64) []api.Frame {
 	opening := st.reader.openingFrames(state, seen)
 	if opening != nil {
@@ -279,7 +283,9 @@ func (st *stream) start(opening []api.Frame) error {
 func (st *stream) follow(ctx context.Context) error {
 	beats := time.NewTimer(untilNextBeat(time.Now()))
 	defer beats.Stop()
-	due := st.lastView.number + 1 // send a heartbeat once sentView reaches this number; 0 if none is due
+	// A heartbeat says that the client is up to date, so it waits until a fresh view of the state has been sent in
+	// full. The variable due is the number of that view, or 0 if no heartbeat is pending.
+	due := st.lastView.number + 1
 	for {
 		grown, more, err := st.sendBatch(ctx)
 		switch {
@@ -356,14 +362,16 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 
 	st.next += uint64(len(events))
 	for _, l := range []stateView{st.lastView, now} {
-		// The state was read after the events, so it may include some that have not been sent yet.
+		// Count a view as sent only if all of its events have been sent. The state was read after this batch of events,
+		// so it may include newer ones.
 		if st.next >= l.events {
 			st.sentView = l
 		}
 	}
 	st.lastView = now
 
-	// After a removal, continue at once, so that the next checkAccess ends the stream before any heartbeat.
+	// If the host was just told of its removal, have the caller fetch the next batch at once. The access check there
+	// ends the stream, so a removed host gets no further heartbeat.
 	removed := len(frames) > 0 && frames[len(frames)-1].Removal != nil
 	return grown, removed || len(events) == batch, st.write(frames)
 }
@@ -384,8 +392,8 @@ func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stat
 	return frames, cmp.Or(unavailable, err)
 }
 
-// beat sends a heartbeat. It carries a time before which everything has been sent, and the index of the last event if
-// there is one.
+// beat sends a heartbeat, which tells the client how up to date it is: all events from before the heartbeat's timestamp
+// have been sent. The heartbeat also carries the index of the last such event, if there is one.
 func (st *stream) beat() error {
 	frame := api.Frame{Beat: st.sentView.at}
 	if host, isHost := st.reader.(*hostReader); isHost {

@@ -19,8 +19,8 @@ func blockedSubjects(a personRead) (any, error) {
 	return answer, nil
 }
 
-// subjectsOf answers GET /v1/subjects/{person}. It uses the history, because the state does not remember past SSO
-// users.
+// subjectsOf answers GET /v1/subjects/{person} with the SSO subjects that have used this name. It searches the index of
+// the audit log, because the state machine does not remember past SSO users.
 func (s *Server) subjectsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.openHistory(r, func(a personRead) error {
 		if !a.seesBlocks() && !a.doc.Blocker(a.person) {

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Leader is what Sweep needs of the cluster. Cluster and Peer describe the methods.
+// Leader has the cluster's methods that Sweep calls. They are documented in the Cluster and Peer interfaces.
 type Leader interface {
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
 	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
@@ -49,7 +49,8 @@ func (s *Sweep) Run(ctx context.Context) {
 	}
 }
 
-// once proposes a Tick when there is something to record, or enough events to compare states.
+// once runs a single sweep. It proposes a Tick command if something is due, such as a grant's expiry, or if
+// compareAfter events have passed since the brokers last compared their states.
 func (s *Sweep) once(ctx context.Context) {
 	var tick *fsm.Command
 	var digest func() statement.Hash
@@ -58,7 +59,8 @@ func (s *Sweep) once(ctx context.Context) {
 			command := fsm.TickAt(s.Now(), &fsm.StateAt{Index: state.Index()})
 			digest = state.DigestLater()
 			for _, start := range state.Starts(s.Now()) {
-				// Check the hours at the requested start, as when the request was filed.
+				// Check the role's working hours against the grant's scheduled start, not the current time. The same
+				// check was made when the request was submitted.
 				within, local := start.Hours.At(start.From, time.LoadLocation)
 				command.Starts = append(command.Starts,
 					event.StartCheck{Grant: start.Grant, Checks: broker.ProposerChecks{Hours: within, Local: local}})

@@ -37,7 +37,8 @@ func ParseAccount(s string) (Account, error) {
 // IsPlain reports whether the name never needs quoting. Release 0.1.0 accepts no other names.
 func (a Account) IsPlain() bool { return matches(string(a), lower+"_", lower+digits+"_-", 31) }
 
-// Sudoers returns the name as sudoers reads it. Without quotes a name in capitals would be an alias.
+// Sudoers formats the account name for a sudoers file, in quotes unless it is a plain name. Without quotes, sudo would
+// take an upper-case name for an alias.
 func (a Account) Sudoers() string {
 	if a.IsPlain() {
 		return string(a)

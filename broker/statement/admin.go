@@ -5,7 +5,8 @@ import "fmt"
 // Admin names the rights over pim-ssh itself that a role can give. The zero value gives none.
 type Admin string
 
-// The admin rights that a role can give. Stewards are not among them, because they are always listed by name.
+// The admin rights that a role can give. No role can make a user a steward, because the policy must list stewards by
+// name.
 const (
 	Operator Admin = "operator"
 	Auditor  Admin = "auditor"

@@ -9,7 +9,8 @@ import (
 // MaxBatch is how many reports one batch holds. Its payload is bounded by MaxPayload too.
 const MaxBatch = 1000
 
-// Routine is one report in a batch. It inherits the batch's host, grant, sequence number and order.
+// Routine is one report inside a batch of reports. It omits the fields that the whole batch shares: Host, Grant,
+// Sequence and Order.
 type Routine struct {
 	What    ReportWhat `json:"what"` // must satisfy IsRoutine
 	Session string     `json:"session,omitzero"`

@@ -41,8 +41,8 @@ type Custodian struct {
 	Fingerprint string `json:"key"`  // SHA256:…
 }
 
-// Custodians returns the custodians whose keys opened the host, in the order in which sshd accepted them. Other reports
-// have none.
+// Custodians returns the custodians whose keys were used for a break-glass login, in the order in which sshd accepted
+// the keys. It returns nil unless r is a HostEntered report.
 func (r Report) Custodians() []Custodian {
 	var all []Custodian
 	for _, item := range r.Items {

@@ -8,7 +8,7 @@ import (
 // ClusterChange says what a cluster statement changes.
 type ClusterChange string
 
-// The closed set of changes to the cluster.
+// The changes that an operator can make to the cluster.
 const (
 	AddBroker       ClusterChange = "add"    // adds a broker, identified by its Disk
 	RemoveBroker    ClusterChange = "remove" // removes a broker; its disk can never come back

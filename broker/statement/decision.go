@@ -9,7 +9,7 @@ import (
 // Verdict is an approver's answer.
 type Verdict string
 
-// The closed set of verdicts.
+// The two verdicts that an approver can give.
 const (
 	Approve Verdict = "approve"
 	Deny    Verdict = "deny"

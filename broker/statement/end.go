@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// How says how somebody ended access.
+// How is the way in which a user ends a request or a grant.
 type How string
 
-// The closed set of ways to end access.
+// All valid values of How.
 const (
 	Withdraw How = "withdraw" // the requester withdraws a pending request
 	Return   How = "return"   // the holder returns a grant

@@ -31,8 +31,9 @@ func (e Enrolment) check() error {
 	)
 }
 
-// checkSigners checks an enrolment against its token. The token must be validly signed, for this host and deployment, and
-// not expired. The enrolment must be signed by the token's key, then by the identity.
+// checkSigners checks an enrolment against the token in it. The token must be validly signed, be issued for this host
+// and deployment, and not have expired. The enrolment needs two signatures: first by the token's one-time key, then by
+// the host's identity key.
 func (e Enrolment) checkSigners(signers []Signer) error {
 	token, _, err := OpenAs[HostToken](e.Token)
 	if other, is := errors.AsType[OtherKindError](err); is {
@@ -47,7 +48,9 @@ func (e Enrolment) checkSigners(signers []Signer) error {
 		return errors.New("token: it is for another deployment")
 	case token.Name != e.Host:
 		return fmt.Errorf("token: it is for host %s, not %s", token.Name, e.Host)
-	case e.Created > token.Expires && token.Pool == "": // a pool host that brokers dropped may reuse its old token
+	// Pool hosts are exempt from this check. If the brokers have removed such a host, it may enrol again with its old
+	// token.
+	case e.Created > token.Expires && token.Pool == "":
 		return fmt.Errorf("token: expired at %s: ask an operator for a new one with pim-ssh host token", token.Expires)
 	case len(signers) != 2 || signers[0].Key != token.Key:
 		return errors.New("the first signature was not made by the token's key")

@@ -50,7 +50,7 @@ func (e Extra) check() error {
 	return nil
 }
 
-// endExtra is the Extra of the report that a grant has ended.
+// endExtra is the JSON structure of the Extra field in a GrantEnded report.
 type endExtra struct {
 	Notes []string `json:"notes"` // human-readable text
 }

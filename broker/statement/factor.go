@@ -60,7 +60,9 @@ func (f Factor) check() error {
 type Review struct {
 	Head  `json:",embed"`
 	Grant string `json:"grant,omitzero"` // the full grant ID
-	Entry Hash   `json:"entry,omitzero"` // hash of the session's report, or SumOfBreakglass if Span is set
+	// Entry identifies a break-glass session by the hash of the host's report about it. If Span is set, Entry is the
+	// combined hash of several reports, from SumOfBreakglass.
+	Entry Hash `json:"entry,omitzero"`
 	// Span reviews several break-glass sessions at once. It requires rules version 6.
 	Span   *BreakglassSpan `json:"span,omitzero"`
 	Reason string          `json:"reason"`

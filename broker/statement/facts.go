@@ -15,8 +15,10 @@ type Order string
 
 // The ways in which a report can be out of order.
 const (
-	Ahead    Order = "ahead"     // the report was sent before reports of earlier events
-	CaughtUp Order = "caught-up" // repeats a GrantEnded report that was sent ahead, once the backlog has been sent
+	Ahead Order = "ahead" // the report was sent before reports of earlier events
+	// CaughtUp marks the second copy of a GrantEnded report. The first copy overtook older reports, and this one
+	// confirms that those have now been sent too.
+	CaughtUp Order = "caught-up"
 )
 
 // IsAhead reports whether the host sent this report before reports of earlier events. Before rules version 7, only a

@@ -10,7 +10,7 @@ import (
 // flag.
 type KeyType string
 
-// The closed set of key types.
+// The key types that pim-ssh can generate.
 const (
 	Ed25519 KeyType = "ed25519"
 	ECDSA   KeyType = "ecdsa" // P-256, for sites where FIPS forbids Ed25519

@@ -58,7 +58,7 @@ func openCached(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	return o, err
 }
 
-// A signersChecker is a body with a rule about the keys that sign it.
+// signersChecker is implemented by message types that also check which keys signed them, such as Enrolment.
 type signersChecker interface{ checkSigners([]Signer) error }
 
 func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
@@ -89,8 +89,8 @@ func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	return Opened{Hash: p.Hash(), Body: b, Signers: signers}, nil
 }
 
-// OpenPayload verifies every signature of a proof under the kind's namespace and returns the distinct signers in order.
-// It does not read the payload. It is OpenAs for policies, whose fields are checked in package policy.
+// OpenPayload verifies all signatures on a message of the given kind, and returns the signers in order. No key may sign
+// twice. Unlike OpenAs, it does not decode the payload, so it also works for policies, which package policy decodes.
 func OpenPayload(kind Kind, p Proof) ([]Signer, error) {
 	if err := p.checkSize(); err != nil {
 		return nil, err

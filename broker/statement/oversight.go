@@ -8,7 +8,7 @@ import (
 // AlertID identifies an alert. For example, a-4711.2 is the second alert after event 4711 of the audit log.
 type AlertID struct {
 	Event uint64
-	N     int // the alert's number after that event, starting at 1
+	N     int // numbers the alerts that share the same Event, starting at 1
 }
 
 // ParseAlertID reads the form that String writes.
@@ -21,7 +21,7 @@ func ParseAlertID(text string) (id AlertID, err error) {
 
 func (id AlertID) String() string { return fmt.Sprintf("a-%d.%d", id.Event, id.N) }
 
-// Compare orders alerts as they were raised.
+// Compare orders alert IDs from the earliest alert to the latest.
 func (id AlertID) Compare(other AlertID) int {
 	return cmp.Or(cmp.Compare(id.Event, other.Event), cmp.Compare(id.N, other.N))
 }

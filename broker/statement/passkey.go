@@ -18,9 +18,11 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// A passkey signs in a browser, with WebAuthn. Its Key is that of an ECDSA security key whose application is the host
-// name of the mobile approval server, and its signatures follow OpenSSH's PROTOCOL.u2f. That server chooses what the
-// passkey signs. ParseKey therefore refuses a passkey, and its signature is valid only on the messages in passkeyKinds.
+// A passkey signs in a browser, using WebAuthn. We represent it as an OpenSSH ECDSA security key, whose FIDO
+// application string is the host name of the mobile approval server. Its signatures follow OpenSSH's PROTOCOL.u2f.
+//
+// That server chooses what the passkey signs, so a passkey is trusted less than an SSH key. ParseKey refuses it, and it
+// can sign only the messages in passkeyKinds.
 
 // PasskeyFormat is the algorithm of a passkey's signature.
 const PasskeyFormat = "webauthn-" + ssh.KeyAlgoSKECDSA256
@@ -54,7 +56,7 @@ func ParseKeyOrPasskey(s string) (Key, error) {
 	return ParseKey(s)
 }
 
-// IsPasskey reports whether the key belongs to a web site instead of to ssh.
+// IsPasskey reports whether the key is a WebAuthn passkey rather than an SSH key.
 func (k Key) IsPasskey() bool { return k.RelyingParty() != "" }
 
 // RelyingParty returns the host name that a passkey is for; "" for every other key.
@@ -67,14 +69,16 @@ func (k Key) RelyingParty() string {
 	if public == nil || ssh.Unmarshal(public.Marshal(), &w) != nil {
 		return ""
 	}
-	// The application of an ssh key starts with "ssh:", so it is never a host name.
+	// Only a passkey has a host name as its FIDO application string. An SSH security key's starts with "ssh:", so it
+	// fails this test.
 	if !matches(w.Application, lower+digits, lower+digits+".-", 253) {
 		return ""
 	}
 	return w.Application
 }
 
-// Challenge returns what a passkey must sign for a payload: the signed data of SSHSIG.
+// Challenge returns the WebAuthn challenge with which a passkey signs a payload. These are the same bytes that an SSH
+// key would sign in the SSHSIG format.
 func Challenge(kind Kind, payload []byte) []byte {
 	hash := sha512.Sum512(payload)
 	fields := ssh.Marshal(struct {

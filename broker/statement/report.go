@@ -5,7 +5,7 @@ import "slices"
 // ReportWhat says what happened on a host.
 type ReportWhat string
 
-// The closed set of kinds of reports.
+// All kinds of report that a host can send.
 const (
 	SessionOpened  ReportWhat = "opened"
 	SessionClosed  ReportWhat = "closed"
@@ -31,8 +31,8 @@ const (
 	ReportsSummed   ReportWhat = "summed"   // totals of reports over the daily budget (rules version 6+)
 )
 
-// Values of Service in a refusal that concerns a whole grant rather than one login: a problem with the holder's
-// personal account, or with the grant's Unix groups.
+// Special values of Report.Service, for a refusal that affects a whole grant rather than one login. They mean that the
+// host has a problem with the user's personal account, or with the grant's Unix groups.
 const (
 	ServiceAccounts = "accounts"
 	ServiceGroups   = "groups"
@@ -41,7 +41,7 @@ const (
 // Mode says whether a host enforces grants or only observes.
 type Mode string
 
-// The closed set of modes.
+// The two modes in which a host can run.
 const (
 	Observing Mode = "observing"
 	Enforcing Mode = "enforcing"
@@ -86,7 +86,8 @@ type Report struct {
 
 func (Report) kind() Kind { return KindReport }
 
-// clone returns a deep copy, or nil for rare kinds of report, which the verification cache decodes again instead.
+// clone returns a deep copy of the report for the verification cache. For rare kinds of report it returns nil, so they
+// are decoded again each time instead of being cached.
 func (r Report) clone() Body {
 	if r.Items != nil || r.HostKeys != nil || r.Asked != nil || r.Sum != nil {
 		return nil

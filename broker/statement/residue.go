@@ -48,8 +48,9 @@ var (
 
 func (f Finding) isUnchecked() bool { return f.Change == ChangeUnknown || f.Change == ChangeLeftOut }
 
-// rank is lower for a more severe finding. An unknown kind ranks as the most severe, so that a finding cannot be hidden
-// by a path so long that the kind is truncated.
+// rank returns a sort key, which is lower for a more severe finding. An unknown kind ranks as the most severe.
+// Otherwise an attacker could hide a finding with a very long file path, which pushes the kind off the end of the
+// truncated line.
 func (f Finding) rank() int {
 	kind := max(0, slices.Index(findingKinds, f.Kind))
 	if f.isUnchecked() {

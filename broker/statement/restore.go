@@ -16,9 +16,9 @@ type Restore struct {
 	Size  uint64 `json:"size"`  // number of events in the restored audit log
 	Root  Hash   `json:"root"`  // root of the Merkle tree of those events
 	Why   string `json:"why"`   // 1–1000 bytes of UTF-8
-	// Despite is the operator's reason for accepting a restored audit log that lacks or contradicts later events.
-	// Without it, hosts refuse a log that does not extend the one they know. If r.Backup is not set, this field may
-	// also say where the backup ends, so read both through the methods below.
+	// Despite is the operator's reason for restoring an audit log that lacks or contradicts events that hosts may have
+	// seen. Without it, hosts refuse a log that does not extend the one they know. Older messages have no Backup field
+	// and put that information in this text, so use the methods below to read either field.
 	Despite string `json:"despite,omitzero"`
 
 	// The fields below require rules version 7.
@@ -26,7 +26,8 @@ type Restore struct {
 	Extra  Extra     `json:"extra,omitzero"`
 }
 
-// BackupEnd says where the backup of a restore ends. The restored audit log keeps everything up to there.
+// BackupEnd is the position in the audit log at which a backup ends. Restoring the backup keeps all events up to that
+// position.
 type BackupEnd struct {
 	Events uint64 `json:"events"`
 	Epoch  uint64 `json:"epoch,omitzero"` // 0 if the backup predates the first restore
@@ -40,8 +41,8 @@ func (b BackupEnd) Lacks(epoch, events uint64) bool {
 // HasFields reports whether the restore has a field that requires rules version 7.
 func (r Restore) HasFields() bool { return r.Backup != BackupEnd{} || r.Extra != "" }
 
-// losses returns where the backup ends, and whether the restore says so at all. Its last result is whether the operator
-// gave a reason to accept other losses too.
+// losses returns what the restore message says about lost events. The result "said" is true if the message states where
+// the backup ends. The result "hasReason" is true if the operator also gave a reason to accept other losses.
 func (r Restore) losses() (end BackupEnd, said, hasReason bool) {
 	if r.Backup != (BackupEnd{}) {
 		return r.Backup, true, r.Despite != ""
@@ -61,8 +62,9 @@ func (r Restore) MayLackEvents() bool {
 	return said || hasReason
 }
 
-// Excuses reports whether the restored audit log may lack or contradict a checkpoint of an earlier epoch. It may if the
-// checkpoint is later than the end of the backup, or if the operator gave an explicit reason.
+// Excuses reports whether this restore justifies a mismatch with an older checkpoint, given that checkpoint's epoch and
+// size. The checkpoint must be from before the restore. In addition, either it must be newer than the backup, or the
+// operator must have given an explicit reason.
 func (r Restore) Excuses(epoch, size uint64) bool {
 	end, said, hasReason := r.losses()
 	return epoch < r.Epoch && (hasReason || (said && end.Lacks(epoch, size)))

@@ -10,8 +10,8 @@ import (
 // unknown fields. Only this file writes and parses those sentences. They are in audit logs and on hosts' disks, and
 // every release parses them, so their text must not change. Put new facts in the Extra field instead.
 
-// Markers in Report.Why. WhyAhead marks a GrantEnded report that was sent ahead of earlier reports. WhyCaughtUp marks
-// its repetition once those have been sent.
+// Markers in the Why text of a GrantEnded report. A host adds WhyAhead if the report overtakes older reports that are
+// still queued. After sending those, the host repeats the report with WhyCaughtUp.
 const (
 	WhyAhead    = "; earlier reports follow" // appended to the reason why the grant ended
 	WhyCaughtUp = "no earlier report waits any more"
@@ -38,8 +38,8 @@ func withOrder(why string, order Order) string {
 	return strings.ToValidUTF8(why[:min(len(why), MaxReason-len(WhyAhead))], "") + WhyAhead
 }
 
-// The sentence at the end of Restore.Despite. Hosts and auditors on releases 0.1.0 and 0.2.0 accept a shorter audit log
-// only if that field is set.
+// The sentence that is appended to Restore.Despite to say where the backup ends. It goes in that field because hosts
+// and auditors on releases 0.1.0 and 0.2.0 accept a shorter audit log only if the field is not empty.
 const (
 	backupEndStart  = "the backup ends after "
 	backupEndFormat = backupEndStart + "%d events, in epoch %d; later events are lost"
@@ -69,7 +69,7 @@ func parseDespite(despite string) (end BackupEnd, said, hasReason bool) {
 	return end, true, despite != sentence
 }
 
-// SkewText is the text of a host's finding clock_skew.
+// SkewText is the format of the message with which a host reports that its clock is wrong (the clock_skew finding).
 const SkewText = "this clock is %+d s from the clock of the last broker that answered"
 
 var skewItem = "clock_skew: clock: " + strings.Replace(SkewText, "%+d", "%d", 1)

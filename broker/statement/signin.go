@@ -52,7 +52,8 @@ func (k Kind) TakesSignIn() bool { return slices.Contains(kindsWithSignIn, k) }
 func (h Head) checkSignIn() error {
 	s := h.SignIn
 	switch {
-	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead: // a signed read relies on its session's SSO token
+	// A Read message needs no SSO token of its own, because the Session message that is sent with it has one.
+	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead:
 		return fmt.Errorf("user %s: a name with @ requires an SSO token, because the policy cannot list such a user", h.Person)
 	case s.IsZero():
 		return nil

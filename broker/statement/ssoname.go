@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// The part of an SSO user's name before the last @ has these characters, and those that EscapeName adds.
+// The characters allowed in an SSO user's name, such as the zoe in zoe@corp, and its maximum length. EscapeName may
+// also add % and ~.
 const (
 	ssoNameFirst = lower + digits + "_"
 	ssoNameRest  = ssoNameFirst + ".-+'@"

@@ -1,6 +1,6 @@
 package statement
 
-// Version is the only version of payloads.
+// Version is the format version in every signed message's header. No other version exists.
 const Version = 1
 
 // MaxPayload is the largest payload in bytes that Open reads.
@@ -9,7 +9,7 @@ const MaxPayload = 64 << 10
 // Kind is the type of a signed message; its SSHSIG namespace is Kind + "@pim-ssh".
 type Kind string
 
-// The closed set of kinds.
+// All kinds of signed message.
 const (
 	KindPolicy          Kind = "policy"
 	KindRequest         Kind = "request"
@@ -57,7 +57,7 @@ type Head struct {
 	SignIn     SignIn    `json:"sign_in,omitzero"` // the signer's SSO token; requires rules version 6
 }
 
-// Body is the content of one signed message. Each Kind but the policy has a type.
+// Body is the decoded content of a signed message. Every Kind except KindPolicy has a struct that implements it.
 type Body interface {
 	// Header returns the common header.
 	Header() Head

@@ -24,8 +24,9 @@ type Sum struct {
 	From     Time      `json:"from,omitzero"`      // time of the earliest report
 }
 
-// MayBeSummed reports whether r, or any report in its batch, is about a session or a sudo run. SessionRecorded reports
-// are routine too, but a count cannot replace their hashes.
+// MayBeSummed reports whether r, or any report in its batch, can be replaced by a count in a Sum. That is true for
+// reports of sessions and sudo runs. It is false for SessionRecorded reports, because a count would lose the
+// recording's hash.
 func (r Report) MayBeSummed() bool {
 	for _, one := range r.Each() {
 		if one.What.IsRoutine() && one.What != SessionRecorded {
@@ -35,7 +36,7 @@ func (r Report) MayBeSummed() bool {
 	return false
 }
 
-// With returns the sum with one more report.
+// With returns a copy of the totals that also counts report r.
 func (s Sum) With(r Report) Sum {
 	s.Reports = s.Reports + 1
 	s.From = min(cmp.Or(s.From, r.At), r.At)

@@ -32,7 +32,7 @@ type verifiedProof struct {
 const (
 	generationSize = 4096    // proofs in each of the two maps
 	maxRemembered  = 2 << 10 // largest payload, in bytes, whose decoded body is cached
-	maxBatches     = 128     // number of larger report batches whose bodies are also cached
+	maxBatches     = 128     // how many report batches are cached even though they exceed maxRemembered
 )
 
 var (
@@ -106,7 +106,7 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 	v.newer[o.Hash] = known
 }
 
-// A cloner is a body of a frequent kind, which is worth caching.
+// cloner is implemented by the message types that are common enough for their decoded form to be cached.
 type cloner interface {
 	// clone returns a body that shares no memory with this one, or nil if it must not be cached.
 	clone() Body

@@ -54,7 +54,9 @@ type Access struct {
 	Recordings int       `json:"recordings"`            // recordings with at least one chunk
 	Incomplete int       `json:"incomplete_recordings"` // recordings that are missing, cut off or have gaps
 	Commands   []Command `json:"commands"`
-	Residue    []string  `json:"residue"` // changes left behind: one line per report, unless the host ruled out this grant
+	// Residue has one line for each report of changes left behind on a host. It omits changes that, according to the
+	// host, this grant cannot have caused.
+	Residue []string `json:"residue"`
 	// Unchecked counts the scans for changes left behind that found nothing, but were incomplete.
 	Unchecked int `json:"residue_unchecked"`
 
@@ -132,7 +134,7 @@ func (a *Access) Done() string {
 
 	add(a.Logins, "login", "logins")
 	add(a.SudoRuns, "sudo run", "sudo runs")
-	if a.SummedReports > 0 { // "possibly", because a host's final totals arrive minutes later
+	if a.SummedReports > 0 { // Say "possibly more", because a host sends its final totals minutes later, so the counts may still grow.
 		parts = append(parts, "possibly more: "+count(a.SummedReports, "report", "reports")+" with "+
 			count(a.SummedRuns, "sudo run", "sudo runs")+" were only counted, not itemised")
 	}
@@ -144,7 +146,7 @@ func (a *Access) Done() string {
 	add(a.Incomplete, "session not fully recorded", "sessions not fully recorded")
 	add(len(a.Residue), "report of changes left behind", "reports of changes left behind")
 	add(a.Unchecked, "incomplete check for changes left behind", "incomplete checks for changes left behind")
-	if a.Extends != "" { // hosts report a session under the grant in which it began
+	if a.Extends != "" { // Point to the earlier grant, because hosts report a continued session under the grant in which it began.
 		parts = append(parts, "extends "+string(a.Extends)+" (sessions that continued from that grant are counted there)")
 	}
 	return cmp.Or(strings.Join(parts, ", "), "nothing reported")
@@ -314,7 +316,8 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	}
 }
 
-// addRefusal counts a refusal. A run that the agent refused is often reported again from sudo's own log, with the command.
+// addRefusal counts a refusal, unless it is a duplicate. A refused sudo command is often reported twice: first by the
+// agent, and then from sudo's own log, which adds the command line.
 func (a *Access) addRefusal(host statement.HostName, r statement.Report) {
 	isFromSudoLog := strings.HasPrefix(r.Why, "sudo: ")
 	if at, wasRefused := a.refused[host]; wasRefused && isFromSudoLog && max(at-r.At, r.At-at) <= 1 {

@@ -6,8 +6,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Each yields the rows to display or export for an event. A batch yields one row per report, as if the host had sent it
-// separately, with the ID INDEX.PLACE. Any other row yields itself.
+// Each yields the rows to display or export for an event. Usually that is just e. For a batch of reports it is one row
+// per report, as if the host had sent each separately. Their IDs add the position in the batch: 4711.1, 4711.2 and so
+// on.
 func (e Event) Each(yield func(Event) bool) {
 	if !e.isBatch() {
 		yield(e)

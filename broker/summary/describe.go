@@ -318,7 +318,7 @@ func residueText(r statement.Residue) string {
 const (
 	ByBreakglass = "break-glass"
 	ByConsole    = "console"
-	ByGap        = "gap" // the host's files of break-glass sessions are incomplete
+	ByGap        = "gap" // a session may have been missed, because the host's break-glass records have a gap
 )
 
 // BreakglassID returns the ID of a break-glass session: e-N@HOST.

@@ -20,10 +20,12 @@ type Earlier struct {
 // EarlierGrant is the brokers' unverified summary of a grant, with the signed messages that prove part of it.
 type EarlierGrant struct {
 	Outline `json:",embed"`
-	Dossier broker.Dossier    `json:"dossier"`
-	Reports []statement.Proof `json:"reports"` // the latest sudo commands, refusals and changes left behind
+	Dossier broker.Dossier `json:"dossier"`
+	// Reports are the hosts' latest signed reports of sudo commands, refusals and changes left behind.
+	Reports []statement.Proof `json:"reports"`
 
-	// notable[i] lists the kinds of the reports in Reports[i] for which NotableText is not empty.
+	// notable[i] has the kind of each item in Reports[i] that approvers are shown (see NotableText). A batch can have
+	// several such items.
 	notable [][]statement.ReportWhat
 }
 
@@ -45,7 +47,7 @@ type Outline struct {
 	SudoRuns int              `json:"sudo_runs"`
 	Refusals int              `json:"refusals"`
 	Residues int              `json:"residues"`
-	Partial  bool             `json:"partial,omitzero"` // only the last reports were counted
+	Partial  bool             `json:"partial,omitzero"` // the counts omit older reports, as there were too many to read
 
 	SummedReports int `json:"summed_reports,omitzero"`
 	SummedRuns    int `json:"summed_runs,omitzero"`
@@ -55,10 +57,11 @@ type Outline struct {
 // changes left behind.
 const EarlierOfKind = 5
 
-// Keep adds a report if it has a sudo command, a refusal or changes left behind. It then drops older reports, keeping
-// enough for the latest EarlierOfKind items of that kind.
+// Keep adds a report to g.Reports if it contains a sudo command, a refusal or changes left behind. Approvers see only
+// the latest EarlierOfKind items of each kind, so Keep also removes older reports that are no longer needed.
 func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
-	// These kinds are all the same, because a batch can have sudo commands, but no refusals or changes left behind.
+	// Collect the kind of each item to show. The code below compares only kinds[0], because all are equal: the only
+	// such items that a batch can hold are sudo commands.
 	var kinds []statement.ReportWhat
 	for _, r := range report.Each() {
 		if NotableText(r) != "" {
@@ -99,7 +102,8 @@ func NotableText(r statement.Report) string {
 	return ""
 }
 
-// SumUp fills in g.Outline from the given Access. If the grant ended early, it also sets g.Dossier.Ended.
+// SumUp copies the grant's details and activity counts from a into g.Outline. If the grant was returned or revoked, it
+// also records that in g.Dossier.Ended.
 func (g *EarlierGrant) SumUp(a *Access) {
 	g.Outline = Outline{ID: broker.GrantID(a.ID), Where: a.Where(), From: a.From, Until: a.Until, Reason: a.Reason,
 		Ticket: a.Ticket, Approvers: a.Approvers, State: broker.Phase(a.State), EndedAt: a.EndedAt, EndedBy: a.EndedBy,

@@ -147,7 +147,8 @@ func (e Event) When() statement.Time { return cmp.Or(e.Happened, e.At) }
 
 // Thread returns the ID of the request or break-glass session that the event names, or "".
 func (e Event) Thread() string {
-	if e.report != nil && e.report.Grant != "" { // works even after WithoutGrant has cleared Request
+	// Take the ID from the report itself, because WithoutGrant may have cleared e.Request.
+	if e.report != nil && e.report.Grant != "" {
 		return string(broker.GrantID(e.report.Grant).Stem().Request())
 	}
 	return cmp.Or(string(e.Request), e.Entry)
@@ -178,8 +179,8 @@ func (e Event) WithRequest(filed Event) Event {
 	return e
 }
 
-// WithoutGrant detaches a report's row from the grant that it names. It is used when that grant does not cover the
-// reporting host.
+// WithoutGrant is for a host report that names a grant which does not cover that host. It returns a row that says so,
+// and that is no longer linked to the grant's request.
 func (e Event) WithoutGrant() Event {
 	e.What = "is not covered by " + string(e.Request.Stem().Grant()) + ", but reported: " + e.What
 	e.Request = ""
@@ -228,7 +229,9 @@ func (e Event) ByPasskey() string {
 	switch {
 	case e.Passkey == "":
 		return ""
-	case e.Kind == "StatementRefused": // use brackets, because e.What ends with the refusal's cause
+	// Here e.What ends with the reason for the refusal. Parentheses keep the suffix from reading as part of that
+	// reason.
+	case e.Kind == "StatementRefused":
 		return " (signed by passkey)"
 	}
 	return " by passkey"

@@ -36,7 +36,8 @@ func NewFollower(chain policy.Chain) *Follower {
 		Machines: map[statement.HostName]hostverify.Machines{}, Adopted: map[uint64]statement.Time{}}
 }
 
-// Row returns the row of the next event. It is not complete if the follower lacks an earlier event that it needs.
+// Row reads the next event and returns its summary row. The result "complete" is false if the row needs details from an
+// earlier event that the Follower was not given.
 func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	f.followHosts(e)
 	row = Of(e).WithSignIn(SignInOf(e, f.policyFor))

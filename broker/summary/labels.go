@@ -24,11 +24,13 @@ func (e Enrolment) Under(name statement.HostName, doc *policy.Document) Enrolmen
 	return e
 }
 
-// FormerAfter returns the host's former labels after the policy change at the given event index. e.Labels must be the
-// labels from the host's token. Each set of labels is kept once, so the list does not grow if labels change back and
-// forth.
+// FormerAfter returns e.Former, updated for the policy change at the given event index. If the change alters the host's
+// labels, the old labels are added to the list. Duplicates are removed, so the list does not grow if labels change back
+// and forth. e.Labels must be the labels from the host's token.
 func (e Enrolment) FormerAfter(name statement.HostName, before, next *policy.Document, index uint64) []FormerLabels {
-	if next == nil || !next.CanLabelHosts() { // for older policies, the result must match that of older releases
+	// Record nothing if the policy's format is too old to label hosts. For such policies, the result must be the same
+	// as in older releases.
+	if next == nil || !next.CanLabelHosts() {
 		return e.Former
 	}
 	old := e.Under(name, before).Labels

@@ -156,7 +156,8 @@ func (e Event) ocsfActor() ocsfActor {
 		return ocsfActor{User: e.ocsfUser()}
 	case e.ByHost():
 		return ocsfActor{AppName: "pim-hostd"}
-	case e.Actor == "" || e.Kind == "GrantOpened": // brokers open a grant, although its row names the holder as Actor
+	// A GrantOpened row has the grant's holder as its Actor, but it is really the brokers that open a grant.
+	case e.Actor == "" || e.Kind == "GrantOpened":
 		return ocsfActor{AppName: "pim-brokerd"}
 	}
 	return ocsfActor{User: ocsfUser{Name: e.Actor}}

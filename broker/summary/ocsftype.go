@@ -15,7 +15,7 @@ const (
 	userAccess       = 3005
 )
 
-// ocsfType is a class times 100, plus one of the class's activities.
+// ocsfType is an OCSF event type ID. OCSF defines it as the class ID times 100, plus the activity ID.
 type ocsfType int
 
 func (t ocsfType) class() int { return int(t / 100) }

@@ -17,8 +17,8 @@ type PastRequests struct {
 type PastRequest struct {
 	Dossier broker.Dossier      `json:"dossier"`
 	State   broker.RequestState `json:"state"`
-	// From is when the grant began. It is sent separately because Dossier may have approvals that brokers did not
-	// count.
+	// From is when the grant began. Clients cannot compute it from the approvals in Dossier, because the brokers may
+	// have ignored some of them.
 	From     statement.Time   `json:"from,omitzero"`
 	EndedBy  statement.Person `json:"ended_by,omitzero"`
 	EndedWhy string           `json:"ended_why,omitzero"` // why the grant was revoked

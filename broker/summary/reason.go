@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Reason returns the reason given in an event. It returns "" for the kinds of event that had no "why" in the JSON of
-// release 0.1.0.
+// Reason returns the reason given in an event. To stay compatible with the JSON output of release 0.1.0, it returns ""
+// for the kinds of event that had no "why" field there.
 func Reason(ev event.Event) string {
 	switch ev.(type) {
 	case nil, *event.RequestWithdrawn, *event.GrantReturned, *event.RenewalAsked, *event.FactorReset, *event.HostReported:
@@ -23,16 +23,17 @@ func Reason(ev event.Event) string {
 // reword it: this text is in the audit logs of release 0.1.0.
 var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+) is not theirs`)
 
-// endReason explains why the brokers ended a request or a grant. Its signatures were accepted earlier, so a key-foreign
-// refusal means that the key has since been removed from the policy, not that it was forged.
+// endReason explains why the brokers ended a request or a grant. It rewords the "key-foreign" refusal, which normally
+// suggests a forged signature. Here the signature was accepted earlier, so the key must have been removed from the
+// policy since.
 func endReason(why broker.Reason) string {
 	worded := why.WordedBy(math.MaxInt, map[broker.Code]broker.Wording{
 		"key-foreign": {Text: "a policy change removed {person} or their key {key}"}})
 	return foreignKey.ReplaceAllString(worded.Text, "a policy change removed $1 or their key $2")
 }
 
-// policyCause matches the refusals that a previously valid grant can get only through a policy change. It matches their
-// codes, or their text under rules version 4.
+// policyCause matches the refusals which show that a policy change has made a grant invalid. It matches refusal codes,
+// and also message text, because rules version 4 logged no codes.
 var policyCause = text.LazyRegexp(`^(approval|not-eligible|role-|admin-role-|labels-|own-account-|reason-|ticket-|touch-|` +
 	`window-empty|\d+ more approvals needed)`)
 

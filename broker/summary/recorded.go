@@ -11,7 +11,7 @@ import (
 // recorded tracks the recordings that hosts reported for one grant or break-glass session.
 type recorded struct {
 	sudo, logins bool // which sessions should have a recording
-	missing      int  // items reported as missing at the end of a break-glass session
+	missing      int  // how many pieces of information the host said it lacked when a break-glass session ended
 
 	// The map keys include the host, so that one host's reports cannot affect another's entries.
 	anchors map[onHost]statement.Anchor // the latest reported chunk count and hash of each recording
@@ -28,7 +28,9 @@ type onHost struct {
 
 func (r *recorded) expect(g broker.Grant) {
 	r.sudo = g.Record != policy.RecordNone
-	r.logins = r.sudo && !slices.Contains(g.Permit, policy.PortForwarding) // a forwarding-only login is not recorded
+	// If the role permits port forwarding, do not expect a recording of every login. A login that only forwards ports
+	// is not recorded.
+	r.logins = r.sudo && !slices.Contains(g.Permit, policy.PortForwarding)
 }
 
 func (r *recorded) add(host statement.HostName, report statement.Report) {

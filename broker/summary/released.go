@@ -5,7 +5,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// OCSF is AsOCSF as a map, with the row itself in "unmapped". Programs that use the released package client call it.
+// OCSF is like AsOCSF, but returns a map, with e itself under the key "unmapped". It is kept for external programs that
+// use our released client package.
 func (e Event) OCSF() map[string]any {
 	event := map[string]any{}
 	if data, err := json.Marshal(e.AsOCSF(), jsontext.AllowInvalidUTF8(true)); err == nil {

@@ -54,11 +54,12 @@ type Enrolment struct {
 	Former   []FormerLabels
 }
 
-// HasReporter reports whether the grant covers the host that sent a report. This must be checked because any host can
-// name any grant. It verifies no signatures. It also ignores the role's hosts, so that a report from outside the role
-// still reaches the verifier.
+// HasReporter reports whether the grant covers the host that sent a report. This must be checked, because a host can
+// name any grant in its report. It verifies no signatures. It does not check that the role allows this host either, so
+// that such a report is not filtered out before the verifier sees it.
 //
-// If the signed times are unknown, the order of events decides whether the host was admitted after the request.
+// A grant for named hosts does not cover a machine that was admitted after the request. If the signed timestamps are
+// unknown, the order of events in the audit log decides which came first.
 func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bool {
 	if len(g.Hosts) > 0 {
 		cameLater := g.Filed < latest.Index && latest.Index <= report.Index && g.Asked < cmp.Or(latest.Admitted, broker.Never)

@@ -15,15 +15,19 @@ import (
 // SignIn is the SSO identity of the user who signed an event's message. The user's name is not enough, because the
 // identity provider can reassign it.
 type SignIn struct {
-	Issuer        statement.IssuerName `json:"issuer"`
-	Subject       string               `json:"subject,omitzero"` // "" if the policy can no longer read the token
-	ProvidersWord bool                 `json:"providers_word"`   // the policy does not list the key that signed
+	Issuer statement.IssuerName `json:"issuer"`
+	// Subject is the user's permanent ID at the identity provider. It is empty if the token no longer matches the
+	// policy's SSO settings.
+	Subject string `json:"subject,omitzero"`
+	// ProvidersWord is true if only the identity provider vouches for the signing key, because the policy does not list
+	// that key.
+	ProvidersWord bool `json:"providers_word"`
 
 	read *policy.SignIn // the token's claims; nil if Subject is empty
 }
 
 // SignInOf returns the SSO identity in an event's signed message, or nil if it has none. It does not verify the token.
-// Given the message's policy revision, policyFor must return the policy for reading the token.
+// Reading the token needs a policy's SSO settings, so it calls policyFor with the revision that the message names.
 func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) *SignIn {
 	proof, signed := event.ProofOf(ev)
 	// Most messages have no token, so avoid decoding them. The only other way to spell "sign_in" in JSON is with \u

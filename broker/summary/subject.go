@@ -37,7 +37,7 @@ func SubjectOf(ev event.Event) Subject {
 	switch e := ev.(type) {
 	case *event.RequestFiled, *event.RenewalAsked, *event.FactorEnrolled, *event.HostEnrolled, *event.HostRenewed,
 		*event.HostReported, *event.StatementRefused, *event.BudgetSpent, *event.RefusalsSummed:
-		// These are about the user or host that acted.
+		// In these events, the actor and the subject are the same user or host.
 		s.Person = s.By
 		s.ByHost = s.Host
 	case *event.GrantOpened:

@@ -33,10 +33,10 @@ const MaxFrame = 4 << 20
 // brokers were ever restored, Restore comes before any Dossier or Beat. A host that an operator removed gets only the
 // policies and the Removal.
 //
-// When the host's position is missing or unknown, the stream begins with all policy revisions and the proof of every
-// live grant for the host. These frames have no Index. The Index of the following heartbeat covers them all, and if the
-// stream ends before that heartbeat, the next stream starts over. A very old position is handled the same way, except
-// that only the newer policy revisions are sent.
+// A host normally resumes after the last event index that it saw. If it sends no index, or an unknown one, the stream
+// begins with a full listing: all policy revisions, and the proof of every live grant for the host. These frames have
+// no Index. The host gets its new index from the heartbeat that follows them, so an interrupted listing starts over. A
+// host that is very far behind also gets the listing, but with only the newer policy revisions.
 type Frame struct {
 	Index   *uint64          `json:"index,omitzero"` // all events up to this index have been sent; must be the first field
 	Event   jsontext.Value   `json:"event,omitzero"` // the event, with refusal reasons spelled out as text
@@ -80,17 +80,18 @@ type EndedFrame struct {
 	Span broker.RequestSpan `json:"span,omitzero" since:"6"`
 }
 
-// BlocksFrame carries key blocks and unblocks, in audit log order. A stream first sends the newest statement about
-// every key that was ever blocked, unless the host's digest shows that it is up to date, and then each new statement.
-// The first BlocksFrame of a stream is sent even if it is empty.
+// BlocksFrame carries the signed messages that block and unblock keys, in audit log order. A stream starts with the
+// newest message for every key that was ever blocked, and then sends new messages as they arrive. The initial list is
+// skipped if the digest that the host sent shows that its list is up to date. The first BlocksFrame of a stream is sent
+// even if it is empty.
 type BlocksFrame struct {
 	Keys []KeyStatement `json:"keys"`
 	More bool           `json:"more,omitzero"` // another BlocksFrame follows immediately
 	All  bool           `json:"all,omitzero"`  // this series of frames lists every key that was ever blocked
 }
 
-// KeyStatement is the newest block or unblock of one key. Proof may also name other keys, for which a newer statement
-// may exist.
+// KeyStatement pairs a key with the newest signed message that blocks or unblocks it. Apply the message only to Key: it
+// may name other keys too, but be out of date for them.
 type KeyStatement struct {
 	Key   statement.Key   `json:"key"`
 	Proof statement.Proof `json:"proof"`
@@ -98,7 +99,7 @@ type KeyStatement struct {
 
 // BadFrame is the error for a line that this version cannot parse as a frame. The rest of the stream can still be read.
 type BadFrame struct {
-	InList bool // the line has no index, like the frames of the initial listing
+	InList bool // the line has no event index, so it may be part of the listing at the start of a stream
 	Err    error
 }
 

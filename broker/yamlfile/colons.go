@@ -46,8 +46,8 @@ func isSplitWord(word *token.Token, rest token.Tokens) bool {
 		isBare(rest[1]) && strings.HasSuffix(word.Origin, word.Value) && strings.HasPrefix(rest[1].Origin, rest[1].Value)
 }
 
-// isWrappedText reports whether an unquoted string is followed by another one that is not a key. The length limit is
-// large enough for any public key.
+// isWrappedText reports whether start is an unquoted string that continues in the next token, as a value wrapped over
+// two lines does. It gives up at 2000 bytes, which is enough for any public key.
 func isWrappedText(start *token.Token, rest token.Tokens) bool {
 	return len(rest) > 1 && len(start.Origin) < 2000 && start.Type == token.StringType &&
 		rest[0].Type == token.StringType && rest[1].Type != token.MappingValueType

@@ -10,15 +10,17 @@ import (
 )
 
 var (
-	// secondCommand matches a path that follows a line break or a comma. Lists such as --dirs=/a,/b are left alone.
+	// secondCommand matches what looks like the start of a second command within one value: an absolute path after a
+	// line break or a comma. It does not match an argument such as --dirs=/a,/b.
 	secondCommand = text.LazyRegexp(`(\n[\s-]*|,\s+|,/\S*bin)/`)
 
-	// mistypedSetting matches a later line such as key:value or key = value, but not a URL or the end of base64.
+	// mistypedSetting matches a continuation line of a value that looks like a mistyped setting, such as key:value or
+	// key = value. It does not match a URL or base64 padding.
 	mistypedSetting = text.LazyRegexp(`\n *[a-z_]+ *[:=][^/=\n].*`)
 )
 
-// JoinedValues warns about each value that was probably meant to be two separate values. These are not errors, because
-// tools wrap long values in the same way.
+// JoinedValues warns about text that YAML reads as one value, although the author probably meant two. These are only
+// warnings, because a long value that a tool has wrapped can look the same.
 func (r *Reader) JoinedValues() (warnings Errors) {
 	for _, t := range r.Tokens {
 		written := strings.TrimSpace(t.Origin)
@@ -34,7 +36,8 @@ func (r *Reader) JoinedValues() (warnings Errors) {
 		}
 
 		at := placeOfToken(t)
-		// The lexer reports a wrong position for a list item with a dash on a later line.
+		// For a list item, use the position of its leading dash. The lexer gives the item itself a wrong position if
+		// one of its later lines has a dash.
 		if t.PreviousType() == token.SequenceEntryType {
 			at = placeOfToken(t.Prev)
 		}

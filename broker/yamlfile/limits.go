@@ -15,14 +15,16 @@ const MaxSize = bounded.MaxFile
 // The library's parser is recursive, and takes quadratic time or memory on several kinds of input. These limits are
 // checked before it runs. A policy of the maximum size stays within them.
 const (
-	maxTokens  = 400_000 // words and punctuation: about 15 for each user
-	maxNested  = 16      // brackets and braces inside each other
-	maxDepth   = 32      // keys inside each other
-	maxIndent  = 100     // columns of a list item in block style
+	maxTokens  = 400_000 // YAML tokens per file; a policy needs about 15 for each user
+	maxNested  = 16      // nesting depth of brackets and braces
+	maxDepth   = 32      // nesting depth of mappings
+	maxIndent  = 100     // deepest column at which a "- item" may start
 	maxPath    = 512     // bytes in a key's full path, which the parser copies for every value
 	maxKeys    = 15_000  // keys per mapping: the parser copies all later keys for every key
 	maxMissing = 100     // places where a comma or a newline is missing
-	maxEmpty   = 5000    // empty values, anchors and tags: the parser may move all later tokens for each
+	// maxEmpty limits the number of empty values, anchors and tags. For each of them, the parser may have to move all
+	// later tokens.
+	maxEmpty = 5000
 )
 
 const nestedTooDeeply = "lists and mappings are nested too deeply"
@@ -163,9 +165,9 @@ func (o *outline) followsEmptyValue(t *token.Token) bool {
 		(o.beforeLast.Type == token.CollectEntryType || o.beforeLast.Type == token.MappingStartType)
 }
 
-// separators counts missing commas and newlines: two keys with no separator between them, or a bracket that opens right
-// after another closes. These are invalid YAML, and the parser's time is quadratic in their number. Up to maxMissing
-// are left to the parser, because its error message is better.
+// separators counts the places where a comma or newline is missing: between two keys, or between a closing and an
+// opening bracket. Such YAML is invalid, and parsing it takes quadratic time. A file with at most maxMissing such
+// places is still passed to the parser, whose error message is better than ours.
 type separators struct {
 	last    *token.Token
 	key     *token.Token // the last colon; cleared by a comma, bracket, dash or new line

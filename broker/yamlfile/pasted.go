@@ -12,7 +12,8 @@ import (
 
 const oddSpaceAdvice = "this looks like a space, but it is a no-break or wide space: replace it with a plain space"
 
-// pastedTexts are what users paste from mail, wikis and key files, each with its fix.
+// pastedTexts lists text that users paste by mistake from mail, wikis and key files, with advice on how to fix each
+// case.
 var pastedTexts = []struct {
 	pattern func() *regexp.Regexp
 	advice  string
@@ -30,8 +31,9 @@ var pastedTexts = []struct {
 	{text.LazyRegexp(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
 }
 
-// pastedCauses looks for pasted text near the reported problems, and returns it as their probable cause, since the
-// parser only reports the symptoms. Such text is allowed elsewhere, for example in a key's comment.
+// pastedCauses looks near each reported problem for a probable cause from pastedTexts, such as a typographic quote. The
+// parser itself reports only the symptom. Other lines are not searched, because such text can be valid, for example in
+// a key's comment.
 func (r *Reader) pastedCauses() Errors {
 	var causes Errors
 	next := math.MaxInt // the number of the next line that is neither blank nor a comment

@@ -88,8 +88,9 @@ func blankTabs(source string) string {
 	return commentOrEnd().ReplaceAllStringFunc(source, strings.NewReplacer("\t", " ").Replace)
 }
 
-// swallowsLine reports whether a text continues on a line that a reviewer would read as something else. That comes from
-// wrong indentation or a missing quote or comma. Other text may be wrapped, as tools such as PyYAML do.
+// swallowsLine reports whether a multi-line value includes a line that a reviewer would take for a separate setting,
+// list item or comment. Wrong indentation, or a missing quote or comma, causes that. Ordinary wrapped text, such as
+// PyYAML writes, is allowed.
 func swallowsLine(t *token.Token) bool {
 	written := strings.TrimSpace(t.Origin)
 	if !strings.Contains(written, "\n") {
@@ -100,11 +101,14 @@ func swallowsLine(t *token.Token) bool {
 	}
 	inBrackets := t.PreviousType() != token.MappingValueType && t.PreviousType() != token.SequenceEntryType
 	mayLackComma := inBrackets && !strings.Contains(t.Value, " AAAA")
-	hasComment := strings.Contains(t.Value, " #") // the lexer misses comments after a line that begins with a dash
+	// Look for a comment inside the value. After a line that begins with a dash, the lexer wrongly treats comments as
+	// part of the text.
+	hasComment := strings.Contains(t.Value, " #")
 	return t.Type == token.StringType && (mayLackComma || hasComment)
 }
 
-// beginsCertificates reports whether a token is the | of "ca: |". The caller decides where block text is valid.
+// beginsCertificates reports whether tokens[i] is the | of "ca: |", which starts a multi-line block of certificates. It
+// does not check that the ca setting is allowed at this place in the file.
 func beginsCertificates(tokens token.Tokens, i int) bool {
 	return i >= 2 && tokens[i].Type == token.LiteralType && tokens[i-1].Type == token.MappingValueType &&
 		tokens[i-2].Value == "ca"

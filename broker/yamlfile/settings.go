@@ -33,7 +33,8 @@ func Decode(name string, data []byte, keys []string, into any) error {
 	}
 
 	if err := yaml.NodeToValue(root, into, yaml.Strict()); err != nil {
-		// The library decides what is valid, but it finds only one problem, and describes it in Go's terms.
+		// The YAML library reports only the first problem, and in terms of Go types. Run our own check to get better
+		// messages, and fall back to the library's error if that finds nothing.
 		shapes{tree, keys}.check(root, reflect.TypeOf(into), "the file")
 		if len(r.problems) == 0 {
 			r.reportLibraryError("", err)
@@ -142,7 +143,8 @@ func (t tree) visit(n ast.Node) int {
 		t.targets[n] = target.value
 		size += target.size
 	case ast.ScalarNode:
-		size += len(n.GetToken().Value) / 64 // the library may copy a long text for each alias
+		// Count a long string as several nodes, because the YAML library may copy it for each alias.
+		size += len(n.GetToken().Value) / 64
 	}
 	return min(size, maxTokens+1)
 }

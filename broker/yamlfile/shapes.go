@@ -11,7 +11,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// shapes explains why a settings file does not fit its struct.
+// shapes compares a YAML tree with the Go type that it should decode into, and reports each mismatch.
 type shapes struct {
 	tree
 	keys []string // the valid keys at all nesting levels

@@ -211,7 +211,7 @@ func (f *frameWriter) Header() http.Header {
 // WriteHeader ignores the status. The reader notices an error because its body is not a frame.
 func (f *frameWriter) WriteHeader(int) {}
 
-// Write sends one line, unless its broker is dead.
+// Write sends one line of the stream to the host. It fails if the broker's process has been killed.
 func (f *frameWriter) Write(p []byte) (int, error) {
 	if err := f.life.broker.cluster.Network.WaitUnfrozen(f.ctx, f.life.broker.Name); err != nil || f.life.dead.Load() {
 		return 0, network.ErrReset

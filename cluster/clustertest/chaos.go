@@ -18,13 +18,17 @@ import (
 
 // Options configure a chaos run.
 type Options struct {
-	Brokers   int               // default 3
-	FaultTime time.Duration     // how long faults are injected, in virtual time; default 40 s
-	Pause     time.Duration     // between two actions of one user; default 1.5 s
-	Faults    []string          // names of the faults to inject; nil means all
-	Restore   time.Duration     // fault time after a restore; if 0, one seed in five restores, with 15 s
-	Keep      statement.Seconds // retention before archiving; if 0, half of the seeds archive; -1 for none
-	Shape     Setup
+	Brokers   int           // default 3
+	FaultTime time.Duration // how long faults are injected, in virtual time; default 40 s
+	Pause     time.Duration // between two actions of one user; default 1.5 s
+	Faults    []string      // names of the faults to inject; nil means all
+	// Restore is how long faults are injected after a restore from backup. If it is 0, one seed in five does a restore,
+	// followed by 15 s of faults.
+	Restore time.Duration
+	// Keep is how long brokers keep events before they may be archived, or -1 for no archive. If it is 0, half of the
+	// seeds use an archive.
+	Keep  statement.Seconds
+	Shape Setup
 }
 
 // How long a run waits for the cluster while no faults are injected.
@@ -85,7 +89,7 @@ type unanswered struct {
 type finalState struct {
 	name   statement.BrokerName
 	from   *carryover.Carryover
-	leaves [][]byte // the archived events that from covers, followed by the broker's own
+	leaves [][]byte // the whole audit log: the archived events, followed by those that the broker still holds
 	index  uint64
 	now    statement.Time
 	digest statement.Hash
@@ -195,7 +199,8 @@ func (r *Run) run() string {
 	}
 
 	if r.options.Keep > 0 {
-		r.burst(begin, 192+newDice(r.Seed, streamBursts, 0).IntN(256)) // about one bundle
+		// Start with about one bundle (256 events) of filler, because only whole bundles can be archived.
+		r.burst(begin, 192+newDice(r.Seed, streamBursts, 0).IntN(256))
 	}
 
 	if short := r.runEpoch(r.options.FaultTime); short != "" || r.options.Restore <= 0 {

@@ -116,7 +116,7 @@ func (r *Run) checkLooks() []string {
 	digests := map[uint64]statement.Hash{}
 	looks := slices.Clone(r.history.reads)
 	slices.SortFunc(looks, func(a, b stateRead) int { return cmp.Compare(a.call, b.call) })
-	over := slices.Clone(r.history.reads) // in order of completion
+	over := slices.Clone(r.history.reads) // the same reads, ordered by when they finished
 	var most stateRead
 
 	for _, l := range looks {
@@ -216,7 +216,7 @@ func fold(events []event.Event) (map[broker.Stem]broker.Grant, map[broker.Stem]b
 	var now statement.Time
 	for index, ev := range events {
 		if _, begins := ev.(*event.EpochBegun); begins {
-			now = 0 // a restore resets the log's time to the operator's clock
+			now = 0 // time may go backwards here, because a restore resets the log's time to the operator's clock
 		}
 		if ev.Head().Index != uint64(index) || ev.Head().At < now {
 			wrong = append(wrong, fmt.Sprintf("event %d says that it is %d, at %s after %s", index, ev.Head().Index,
@@ -286,7 +286,7 @@ func (r *Run) checkAudit() []string {
 	var wrong []string
 	for i, e := range r.final {
 		if i > 0 && e.digest == r.final[0].digest && slices.EqualFunc(e.leaves, r.final[0].leaves, bytes.Equal) {
-			continue // identical to the first broker's log, which was verified
+			continue // no need to verify this log, because it equals the first broker's
 		}
 
 		files := fstest.MapFS{}
@@ -324,7 +324,7 @@ func (r *Run) checkAudit() []string {
 	return wrong
 }
 
-// checkpoint signs a head as the first broker would.
+// checkpoint signs a checkpoint of the audit log with broker b1's key.
 func (r *Run) checkpoint(head statement.LogHead, state statement.Hash) (audit.Signed, error) {
 	key := r.world().LogKey
 	text, err := audit.Sign(audit.Checkpoint{Deployment: r.world().Chain.Deployment(), LogHead: head, State: state},
@@ -357,7 +357,8 @@ func (r *Run) Text() string {
 type Tally struct {
 	Operations, Looks, Starts, Events, Deaths, Restores int
 	Faults                                              map[string]int // by name
-	Reached                                             map[string]int // how often each rare case of sealing and dropping was reached
+	// Reached counts how often the runs hit each rare situation while compressing or dropping events.
+	Reached map[string]int
 }
 
 // Add counts a run.

@@ -32,8 +32,10 @@ import (
 )
 
 const (
-	sweepEvery   = 2 * time.Second  // as pim-brokerd does
-	closeDelay   = 10 * time.Second // longer than anything in a node waits for its cluster
+	sweepEvery = 2 * time.Second // as pim-brokerd does
+	// closeDelay is the wait before a killed node is closed. It is long enough for all of the node's pending cluster
+	// calls to time out.
+	closeDelay   = 10 * time.Second
 	closeTimeout = 60 * time.Second // longer than any timeout that a closing node waits for
 )
 
@@ -50,7 +52,7 @@ type Setup struct {
 	Keep statement.Seconds
 
 	NoCommitTimer bool // raft tells followers of a commit only with the next entry
-	CheckRaft     bool // raft's invariants are checked; not for tests that bring old disks back
+	CheckRaft     bool // check raft's invariants; leave off in tests that restart a broker on an old disk
 
 	// Live receives the journal and the history as they are written, so that they survive a crash of the test. It may
 	// be nil.
@@ -206,7 +208,7 @@ func (c *Cluster) Now() statement.Time {
 	return statement.TimeOf(time.Now()).Add(c.clockShift)
 }
 
-// noteClock notes what a broker's clock has shown.
+// noteClock keeps track of the latest time that any broker's clock has shown.
 func (c *Cluster) noteClock(at statement.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -389,8 +391,8 @@ func (l *process) seams() cluster.Seams {
 	return s
 }
 
-// kill ends the process at this moment. The next one starts on a copy of its disk, which image may change. When silent,
-// other brokers are not told that the connections are closed.
+// kill crashes the process now. The broker will restart on a copy of its disk, which the optional image callback can
+// alter first. If silent is set, the other brokers do not see its connections close.
 func (l *process) kill(silent bool, image func(dir string)) {
 	b := l.broker
 	if l.dead.Swap(true) {
@@ -407,7 +409,9 @@ func (l *process) kill(silent bool, image func(dir string)) {
 	}
 
 	b.mu.Lock()
-	defer b.mu.Unlock() // held to the end, so that Close finds the process either running or in closing
+	// Hold the lock until the cleanup goroutine is registered. Otherwise Cluster.Close could miss a process that is no
+	// longer running but not yet being closed.
+	defer b.mu.Unlock()
 	b.dir = next
 	b.running = nil
 	b.death = nil
@@ -419,7 +423,7 @@ func (l *process) kill(silent bool, image func(dir string)) {
 	})
 }
 
-// disconnect ends the process's network.
+// disconnect marks the process as dead, cancels its context and closes its listener.
 func (l *process) disconnect() {
 	l.dead.Store(true)
 	l.cancel()
@@ -456,7 +460,7 @@ func (l *process) logTime() (now statement.Time) {
 	return now
 }
 
-// Up reports whether there is a process.
+// Up reports whether the broker is running.
 func (b *Broker) Up() bool { return b.process() != nil }
 
 // index returns a broker's event count from a linearizable read, or 0 if the read fails.

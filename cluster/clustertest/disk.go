@@ -24,7 +24,7 @@ type diskFaults struct {
 	slow      time.Duration // upper bound of a random delay on each write
 	stall     time.Duration // fixed delay on each write
 	fails     syscall.Errno // if not 0, writes fail with this error
-	stepsFail bool          // only the steps of sealing and dropping fail
+	stepsFail bool          // fail only the storage steps that compress or drop events
 	onlyLog   bool          // restricts fails to the raft log
 	injected  bool          // a write has failed on purpose, so the broker is allowed to stop
 }
@@ -115,7 +115,8 @@ func (b *Broker) writeError(at cluster.Point) error {
 	if b.diskFaults.fails == 0 || (b.diskFaults.onlyLog && at != cluster.PointLog) {
 		return nil
 	}
-	// Sealing and dropping only wait on a full disk, so that failure does not allow the broker to stop.
+	// Record that the broker now has a valid reason to stop. A full disk while compressing or dropping events is no
+	// such reason, because the broker should just retry later.
 	if b.diskFaults.fails != syscall.ENOSPC || (at != cluster.PointSeal && at != cluster.PointDrop) {
 		b.diskFaults.injected = true
 	}
@@ -196,7 +197,7 @@ func (l *process) writeTornSnapshot(silent bool, do func() error) error {
 	return do()
 }
 
-// saveUnsynced keeps raft.db as it is before a write that is not synced.
+// saveUnsynced saves a copy of raft.db before an unsynced write, so that a simulated crash can undo that write.
 func (l *process) saveUnsynced() {
 	data, err := readLiveFile(filepath.Join(l.dir, raftFile))
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// The rare cases that runs with an archive should reach, in addition to each fault at each step.
+// Names of rare situations that chaos runs with an archive are expected to hit. The runs should also hit every
+// combination of fault and storage step.
 const (
 	reachedDrop      = "drop"
 	reachedLie       = "false statement recorded"
@@ -34,7 +35,8 @@ type drop struct {
 	latest statement.Time // the latest time that any clock had shown by then
 }
 
-// resumedHost is a host that resumed its stream from an archived index, and stopped listening at the given time.
+// resumedHost is a host that reconnected after the next event that it needed had been archived. The field at is when it
+// stopped listening again.
 type resumedHost struct {
 	host *host
 	at   statement.Time
@@ -177,8 +179,8 @@ func (r *Run) checkDrops(events []event.Event) []string {
 	return wrong
 }
 
-// checkResumed checks that each host that resumed from an archived index learned of every grant, and every end of one,
-// up to the index that it reached. It may also know of later events.
+// checkResumed checks the hosts that reconnected after the events that they needed had been archived. Each host must
+// know which grants had opened and ended, up to the event index that it reached. It may also know of later events.
 func (r *Run) checkResumed(events []event.Event) []string {
 	var wrong []string
 	_, endedLater, _ := fold(events)

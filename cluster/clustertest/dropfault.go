@@ -47,12 +47,13 @@ func (r *Run) diskFailsAtStep(_ context.Context, d *dice) {
 	r.failDisk(r.anyBroker(d), 5*time.Second+d.upTo(10*time.Second), diskFaults{stepsFail: true})
 }
 
-// planStepFault plans a fault at a random step, either for one broker or for all, since they reach each step at about
-// the same time.
+// planStepFault schedules a fault for a random storage step. Sometimes it does so on all brokers instead of one. They
+// reach each step at about the same time, so they then fail together.
 func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {
 	step := among[d.IntN(len(among))]
 	names := []statement.BrokerName{r.anyBroker(d).Name}
-	if step == storage.StepPrune && r.options.Shape.Rewrites { // a rewrite has no prune step
+	// If events.db is always rewritten, the prune step never runs, so use the step that runs instead.
+	if step == storage.StepPrune && r.options.Shape.Rewrites {
 		step = storage.StepReplace
 	}
 	if d.IntN(3) == 0 {
@@ -164,8 +165,8 @@ func (c *Cluster) whoDropped(index uint64) statement.BrokerName {
 	return ""
 }
 
-// oversleep has a copy of a host stop listening until the next event that it needs is dropped, and then resume. It
-// repeats that until ctx ends.
+// oversleep tests hosts that stay offline for too long. It disconnects a copy of a host, waits until a broker has
+// dropped the next event that the copy needs, and reconnects it to that broker. It repeats this until ctx ends.
 func (r *Run) oversleep(ctx context.Context, like *host) {
 	for step := r.number << 20; ; step++ {
 		d := newDice(r.Seed, streamSleep+like.number, step)

@@ -49,7 +49,8 @@ var faults = []fault{
 // draws.
 type dice struct{ *randv2.Rand }
 
-// Stream numbers for newDice. Each goroutine that injects faults also uses its lane number as a stream.
+// Stream numbers for newDice, which give each activity its own sequence of random numbers. The goroutines that inject
+// faults use their own index (their "lane") as the stream number.
 const (
 	streamRestart = 1000
 	streamOnlook  = 1100
@@ -58,8 +59,8 @@ const (
 	streamEnd     = 1400
 	streamArchive = 1500
 	streamBursts  = 1600
-	streamReports = 2000 // plus the host's number
-	streamSleep   = 4000 // plus the host's number
+	streamReports = 2000 // each host adds its own number to this
+	streamSleep   = 4000 // each host adds its own number to this
 )
 
 func newDice(seed, stream, step uint64) *dice {
@@ -329,7 +330,8 @@ func (r *Run) diskHangs(ctx context.Context, d *dice) {
 	long := 11*time.Second + d.upTo(4*time.Second)
 	r.note("%s: the disk hangs for %s", b.Name, long)
 	b.setDiskFaults(diskFaults{stall: long})
-	_ = network.Sleep(ctx, time.Second) // a write that begins in this second hangs for the full time
+	// The fault only needs to be set for a second. Any write that starts meanwhile hangs for the whole duration.
+	_ = network.Sleep(ctx, time.Second)
 	b.setDiskFaults(diskFaults{})
 }
 
@@ -354,8 +356,9 @@ func (r *Run) diskFull(ctx context.Context, d *dice) {
 	b.setDiskFaults(diskFaults{})
 }
 
-// clockJump makes one broker's clock wrong for a while. If that broker leads meanwhile, the log's time may be left in
-// the future, so all clocks are then advanced to it. An operator would do the same, or begin a new epoch.
+// clockJump makes one broker's clock wrong for a while. If that broker is the leader, it may log events with future
+// timestamps, and the cluster accepts no writes until that time. So afterwards all clocks are advanced to the log's
+// time. A real operator would do the same, or restore from a backup.
 func (r *Run) clockJump(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	by := []statement.Seconds{-3600, -3600, -30, 3, 4, 30, 3600}[d.IntN(7)]
@@ -407,10 +410,12 @@ func (r *Run) setClocks(to statement.Time, why string) {
 	}
 }
 
-// settleClocks keeps advancing the clocks to the log's time until the operators' procedures have finished. If the
-// cluster stays unavailable, it advances them to the latest time that any clock has shown. The only broker that can win
-// an election may hold an uncommitted entry with that timestamp, which the others refuse until then. Real operators
-// would do the same, or wait.
+// settleClocks keeps advancing the clocks to the log's time, until the simulated operators have finished their
+// procedures.
+//
+// If the cluster stays unavailable, it advances the clocks further, to the latest time that any clock has shown. The
+// only broker that can win an election may hold an uncommitted entry with that timestamp, and the others refuse an
+// entry from the future. Real operators would do the same, or wait.
 func (r *Run) settleClocks() {
 	done := make(chan struct{})
 	go func() {
@@ -421,7 +426,7 @@ func (r *Run) settleClocks() {
 	silent := time.Duration(0)
 	for over := false; !over; {
 		time.Sleep(operatorTimeout / 5)
-		r.startAll() // a broker that was dying when the faults ended still looked as if it ran
+		r.startAll() // Start brokers again in every round, because one that was still shutting down earlier was taken to be running.
 		r.catchUp()
 
 		leader := r.cluster.leaderOfMost()

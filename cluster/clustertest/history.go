@@ -96,7 +96,7 @@ func (l stateRead) String() string {
 	return fmt.Sprintf("%6d..%6d look at %s: %d events, %s, %.8s", l.call, l.back, l.at, l.index, l.now, l.digest)
 }
 
-// History is every operation and every read state, in the order in which they happened.
+// History records all operations and all reads of a broker's state, in the order in which they happened.
 type History struct {
 	mu           sync.Mutex // guards the fields below
 	tick         int64
@@ -141,7 +141,8 @@ func (h *History) end(op *Op, heard result) {
 	h.cluster.log.trace("RETURN", op)
 }
 
-// clock notes that brokers' clocks changed, and how wrong they are now.
+// clock records a change to the brokers' clocks. The arguments are the offsets of the slowest and the fastest clock
+// from the true time.
 func (h *History) clock(behind, ahead statement.Seconds) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -197,7 +198,7 @@ func (h *History) before() (int64, uint64) {
 	return h.tick, h.acknowledged
 }
 
-// text is the whole history, one line each.
+// text formats the whole history, with one line for each operation or read.
 func (h *History) text() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

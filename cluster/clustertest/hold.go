@@ -7,7 +7,7 @@ import (
 	"pim-ssh/cluster"
 )
 
-// hold is a write that a test keeps waiting.
+// hold describes a disk write that a test pauses with HoldWrite.
 type hold struct {
 	at       cluster.Point
 	reached  chan struct{}
@@ -25,7 +25,7 @@ func (c *Cluster) HoldWrite(name statement.BrokerName, at cluster.Point) (reache
 	return h.reached, sync.OnceFunc(func() { close(h.released) })
 }
 
-// waitIfHeld waits if this is the write that a test holds.
+// waitIfHeld blocks a write that a test has paused with HoldWrite, until the test releases it or the process ends.
 func (l *process) waitIfHeld(at cluster.Point) {
 	b := l.broker
 	b.mu.Lock()

@@ -35,7 +35,7 @@ type host struct {
 	mu       sync.Mutex // guards the fields below
 	chain    policy.Chain
 	dossiers map[broker.Stem]broker.Dossier
-	ended    map[statement.Hash]bool // tombstones
+	ended    map[statement.Hash]bool // the grants that have ended, by the hash of their request
 	after    *uint64
 }
 
@@ -66,7 +66,7 @@ func (h *host) loseDisk() {
 	h.ended = map[statement.Hash]bool{}
 }
 
-// identity is the machine as it was enrolled.
+// identity returns the name and labels with which the host enrolled.
 func (h *host) identity() broker.Host {
 	return broker.Host{Name: h.machine.Name, Labels: h.machine.Labels}
 }
@@ -174,8 +174,8 @@ func (h *host) apply(frame api.Frame, opening bool, called int64, from statement
 	}
 }
 
-// restore handles the signed message that the brokers were restored, which voids all earlier grants. The caller holds
-// mu.
+// restore handles the operator's signed message that announces a restore from backup. All earlier grants become
+// invalid. The caller holds mu.
 func (h *host) restore(proof statement.Proof) {
 	body, err := broker.CheckRestore(h.chain, proof)
 	if err != nil {
@@ -271,7 +271,8 @@ func (h *host) login() {
 
 	d := h.dossiers[stem]
 	if body, ok := h.run.requestOf(d.Request.Hash()); ok {
-		// The history leaves out grants of an earlier epoch, which a host uses until it hears of the restore.
+		// Record the login in the history only if the grant is from the current epoch. A host keeps accepting older
+		// grants until it learns of the restore.
 		op := &Op{Who: string(h.machine.Name), Action: ActionStart, Target: targetOf(body), About: d.Request.Hash()}
 		h.run.history.begin(op)
 		h.run.history.end(op, result{})

@@ -17,7 +17,7 @@ import (
 // InjectedBug is a bug added on purpose, to show that the checks report it.
 type InjectedBug string
 
-// The bugs that tests add.
+// The bugs that tests can inject on purpose.
 const (
 	Unbroken       InjectedBug = ""
 	NoVerify       InjectedBug = "a leader does not ask whether it still leads"
@@ -68,7 +68,7 @@ func (doneFuture) Error() error { return nil }
 func evolveWithoutEnds(state *fsm.State, e event.Event) {
 	switch e.(type) {
 	case *event.GrantReturned, *event.GrantRevoked:
-		e = &event.PolicyForked{Header: e.Head()} // a fork of revision 0 has no effect
+		e = &event.PolicyForked{Header: e.Head()} // substitute a harmless event: a fork at revision 0 changes nothing
 	}
 	fsm.Evolve(state, e)
 }
@@ -98,7 +98,7 @@ type fastTransport struct {
 	closed chan struct{}
 }
 
-// Consumer gives raft all but heartbeats.
+// Consumer returns the channel on which raft receives all messages except heartbeats.
 func (f *fastTransport) Consumer() <-chan raft.RPC { return f.rest }
 
 // SetHeartbeatHandler starts routing heartbeats to handle, and all other messages to Consumer.

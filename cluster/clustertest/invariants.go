@@ -26,7 +26,8 @@ type invariants struct {
 // position names an entry: raft promises that it has the same content and the same predecessor in every log.
 type position struct{ index, term uint64 }
 
-// content is what an entry holds. The time tells the empty entries of two leaders apart.
+// content identifies the contents of a raft entry. It includes the time of appending, because empty entries from two
+// different leaders would otherwise look equal.
 type content struct {
 	kind     raft.LogType
 	data     [sha256.Size]byte
@@ -59,7 +60,7 @@ func (l *process) checkInvariants(check func(*invariants)) {
 	}
 }
 
-// checkTerm compares raft's term in memory with the highest that this process has shown.
+// checkTerm fails the test if raft's in-memory term has decreased since this process last checked it.
 func (l *process) checkTerm() {
 	r := l.raft.Load()
 	if r == nil {
@@ -74,7 +75,7 @@ func (l *process) checkTerm() {
 	})
 }
 
-// newCheckedRaft starts raft with the checks between it and its disk and network.
+// newCheckedRaft starts raft with its storage and transport wrapped in checks of raft's invariants.
 func (l *process) newCheckedRaft(config *raft.Config, machine raft.FSM, log raft.LogStore, values raft.StableStore,
 	snapshots raft.SnapshotStore, wire raft.Transport) (*raft.Raft, error) {
 	disk, err := storage.ReadID(l.dir)
@@ -87,8 +88,8 @@ func (l *process) newCheckedRaft(config *raft.Config, machine raft.FSM, log raft
 	return r, err
 }
 
-// checkedValues checks each term that raft stores. That covers restarts, because raft stores the term that it read at
-// startup.
+// checkedValues checks that the term on disk never decreases. This also catches a term that was lost in a restart,
+// because at startup raft writes back the term that it has read.
 type checkedValues struct {
 	raft.StableStore
 	process *process
@@ -101,7 +102,9 @@ func (s checkedValues) SetUint64(key []byte, term uint64) error {
 		return err
 	}
 	if stored, err := s.GetUint64(key); err != nil || stored != term {
-		return nil // the write failed and the broker is stopping, but raft is not given the error
+		// The write really failed, so there is nothing to check. storage.FailStopValues hides that error from raft and
+		// stops the broker.
+		return nil
 	}
 
 	s.process.checkTerm()
@@ -161,7 +164,7 @@ func (v *invariants) checkEntry(name statement.BrokerName, previous, entry *raft
 	v.before[at] = previous.Term
 }
 
-// raftTransport is all that raft uses of a broker's transport.
+// raftTransport combines the transport interfaces that raft uses, including the optional ones.
 type raftTransport interface {
 	raft.Transport
 	raft.WithPreVote

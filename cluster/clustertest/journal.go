@@ -19,7 +19,7 @@ type journal struct {
 
 const journalMax = 8 << 20
 
-// add keeps a line. The caller holds mu.
+// add appends a timestamped line to the journal. The caller holds mu.
 func (j *journal) add(format string, args ...any) {
 	from := j.all.Len()
 	fmt.Fprintf(&j.all, "%s "+format, append([]any{timestamp()}, args...)...)
@@ -66,7 +66,7 @@ type brokerLog struct {
 	name statement.BrokerName
 }
 
-// Write keeps a line.
+// Write adds one of the broker's log lines to the journal, unless the journal is full.
 func (v brokerLog) Write(p []byte) (int, error) {
 	v.to.mu.Lock()
 	defer v.to.mu.Unlock()

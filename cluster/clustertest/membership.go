@@ -208,8 +208,8 @@ func (r *Run) canLose(b *Broker) bool {
 	return can
 }
 
-// majority reports whether there returns true for a majority of the voters. A voter that was removed or has lost its
-// disk counts towards the total until it leaves raft's configuration.
+// majority reports whether the predicate is true for more than half of the voters. The total includes voters that were
+// removed or have lost their disk, for as long as they are in raft's configuration.
 func majority(votes []transport.Seat, there func(transport.Seat) bool) bool {
 	n := 0
 	for _, s := range votes {
@@ -224,7 +224,9 @@ func majority(votes []transport.Seat, there func(transport.Seat) bool) bool {
 func (r *Run) replaceDisk(_ context.Context, d *dice) {
 	b := r.anyBroker(d)
 	r.operate(func() error {
-		if b.idle() || !r.canLose(b) { // the others may still name a removed broker as their leader
+		// B may already have been removed (idle). anyBroker can still pick it while the others regard it as their
+		// leader.
+		if b.idle() || !r.canLose(b) {
 			return nil
 		}
 		r.note("%s loses its disk", b.Name)
@@ -257,7 +259,9 @@ func (r *Run) diskFails(_ context.Context, d *dice) {
 
 func (r *Run) failDisk(b *Broker, long time.Duration, failure diskFaults) {
 	r.operate(func() error {
-		if b.idle() || !r.canLose(b) { // the others may still name a removed broker as their leader
+		// B may already have been removed (idle). anyBroker can still pick it while the others regard it as their
+		// leader.
+		if b.idle() || !r.canLose(b) {
 			return nil
 		}
 

@@ -94,7 +94,7 @@ func operations(ops []*Op) []porcupine.Operation {
 	return all
 }
 
-// outcome is one way in which a statement may be decided.
+// outcome is one possible result of submitting a signed message.
 type outcome struct {
 	kind     broker.Kind
 	becomes  *oracle.Request // the request's new state; nil if it is unchanged
@@ -111,7 +111,8 @@ func (w *modelState) step(op *Op) []*modelState {
 	}
 
 	if op.Resent && op.Return != 0 && op.Answer.kind == broker.Expired && op.Hi > op.Body.Header().Created+kept {
-		// An earlier attempt may have succeeded, because by now the brokers have forgotten their first answer.
+		// Treat the outcome as unknown. This retry came so late that the brokers may have forgotten their first answer,
+		// so "expired" does not rule out that an earlier attempt succeeded.
 		unknown := *op
 		unknown.Return = 0
 		return w.step(&unknown)
@@ -127,7 +128,7 @@ func (w *modelState) step(op *Op) []*modelState {
 		}
 	}
 	if op.Return == 0 {
-		next = append(next, w) // the message may never have arrived
+		next = append(next, w) // the state may also be unchanged, if the message never arrived
 	}
 	return next
 }
@@ -138,7 +139,8 @@ func (w *modelState) repeat(op *Op, before firstAnswer) []*modelState {
 	case op.Return == 0 || op.Hi > before.lo+kept:
 		return []*modelState{w}
 	case !before.known && op.Answer.kind == before.told.kind:
-		return []*modelState{w.tell(op, op.Answer)} // the first answer was lost
+		// The client never received the first answer, so record this one for comparison with later repeats.
+		return []*modelState{w.tell(op, op.Answer)}
 	case op.Answer.kind == before.told.kind && op.Answer.message == before.told.message &&
 		op.Answer.index == before.told.index && op.Answer.grant == before.told.grant:
 		return []*modelState{w}
@@ -234,8 +236,8 @@ func (w *modelState) outcomes(op *Op) []outcome {
 	return may
 }
 
-// moments returns the times that are worth trying for a decision: op.Lo, op.Hi, and both sides of each deadline between
-// them.
+// moments returns the clock values at which the model evaluates an operation. The result changes only at deadlines, so
+// it is enough to try the bounds op.Lo and op.Hi, and the seconds just before and after each deadline between them.
 func (w *modelState) moments(op *Op) []int64 {
 	lo := int64(op.Lo)
 	hi := int64(op.Hi)
@@ -313,8 +315,9 @@ func ended(r oracle.Request) broker.EndedHow {
 	return ""
 }
 
-// mayShowEnd reports whether an answer is right about how a request ended. A scheduled request that missed its window is
-// shown as revoked from the next Tick on, and the model has no Ticks.
+// mayShowEnd reports whether a broker's answer agrees with the model on how a request ended. A scheduled request that
+// missed its window may or may not be shown as revoked. Brokers revoke it at their next Tick command, and the model
+// does not know when that happens.
 func mayShowEnd(r oracle.Request, op *Op) bool {
 	missedWindow := r.State == oracle.Pending && r.Deadline() < min(r.Expires, int64(op.Hi))
 	return op.Answer.ended == ended(r) || (missedWindow && op.Answer.ended == broker.EndedByRevoke)

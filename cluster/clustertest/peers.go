@@ -43,7 +43,7 @@ func (l *process) Status(ctx context.Context, name statement.BrokerName, revisio
 	return status, err
 }
 
-// Sum asks another broker for the sum of its events, over the network.
+// Sum asks another broker for the running checksum of its events, over the simulated network.
 func (l *process) Sum(ctx context.Context, leader statement.BrokerName, events uint64) (sum statement.Hash, err error) {
 	err = l.ask(ctx, leader, func(there *process) (err error) {
 		sum, err = there.node.Sum(events)
@@ -90,7 +90,8 @@ func (l *process) Carryover(ctx context.Context, from statement.BrokerName) (dat
 // carryoverTimeout is how long pim-brokerd waits until another broker begins to answer.
 const carryoverTimeout = 3 * time.Second
 
-// ask simulates a remote call by running do on another broker's process. It fails if either process is dead.
+// ask simulates a remote call: it runs the callback with the other broker's process, adding the network delay in both
+// directions. It fails if either process is dead.
 func (l *process) ask(ctx context.Context, at statement.BrokerName, do func(*process) error) error {
 	if l.dead.Load() {
 		return network.ErrRefused

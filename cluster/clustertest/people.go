@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	fileTimeout    = 25 * time.Second // how long a user retries a message before leaving it for settle
+	fileTimeout    = 25 * time.Second // how long a user retries a message; after that, Run.settle resends it
 	recentRequests = 24               // users act only on this many of the newest requests
 )
 
@@ -104,7 +104,7 @@ type client struct {
 	person statement.Person
 	dice   *dice // the random source for the current step
 	number uint64
-	spare  ssh.Signer // for certificates
+	spare  ssh.Signer // an extra key, for which the user requests certificates
 	pause  time.Duration
 }
 

@@ -11,16 +11,17 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// archive is the operator's copy of one epoch's audit log, with an archive snapshot for each point at which it can be
-// cut. These snapshots come from one pass over all events, whereas a broker builds each from the previous one.
+// archive is the simulated operator's copy of one epoch's audit log. It has an archive snapshot for every position up
+// to which the log could be archived. It builds these snapshots in one pass over all events, unlike a broker, which
+// builds each snapshot from the previous one.
 type archive struct {
 	leaves  [][]byte
 	builder *carryover.Builder
-	periods []*carryover.Carryover // the shortest first
+	periods []*carryover.Carryover // the archive snapshots, in order of increasing event count
 	filed   uint64                 // the size in the last correct archive message that the brokers accepted
 }
 
-// add appends events, and builds the archive snapshots that they complete.
+// add appends events to the archive, and builds an archive snapshot at each new position where one is possible.
 func (a *archive) add(leaves [][]byte) (err error) {
 	if a.builder == nil {
 		a.builder, err = carryover.NewBuilder(nil)
@@ -40,7 +41,9 @@ func (a *archive) addBundle() error {
 	}
 	next, err := event.Decode(a.leaves[a.builder.Size()])
 	switch next.(type) {
-	case *event.StatementRefused, *event.HostReported, *event.RequestFiled, *event.DecisionFiled: // each begins a command
+	// A snapshot must not split the events of one command. These kinds of event always come first in a command, so a
+	// snapshot can end just before them.
+	case *event.StatementRefused, *event.HostReported, *event.RequestFiled, *event.DecisionFiled:
 		var c *carryover.Carryover
 		c, err = a.builder.Carryover()
 		a.periods = append(a.periods, c)

@@ -37,7 +37,8 @@ func (r *Run) restore() error {
 	}
 
 	r.cluster.invariants.reset()
-	time.Sleep(3 * time.Second)            // a message signed in the same second as the restore counts as older
+	// Wait, because a message signed in the same second as the restore would be treated as predating it.
+	time.Sleep(3 * time.Second)
 	for _, name := range r.cluster.Names { // the policy lists all of them
 		b := r.cluster.brokers[name]
 		dir := r.cluster.newDir(name)
@@ -66,8 +67,9 @@ func (r *Run) restore() error {
 	return r.waitForAnswers()
 }
 
-// carryoverOfBackup adds the restored events to the new epoch's archive, and picks the archive snapshot that the backup
-// begins with. That is a snapshot that the restored log authorises, or nil for a backup from before any drop.
+// carryoverOfBackup adds the restored events to the new epoch's archive. It then picks a random archive snapshot for
+// the backup to start from, among those that an operator signed in the restored log. It returns nil for a backup that
+// starts at the first event.
 func (r *Run) carryoverOfBackup(d *dice) (*carryover.Carryover, error) {
 	if r.options.Keep <= 0 {
 		return nil, nil

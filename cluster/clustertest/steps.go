@@ -100,7 +100,7 @@ func (b *Broker) stop() error {
 // Disk is the directory of a broker.
 func (c *Cluster) Disk(name statement.BrokerName) string { return c.brokers[name].dir }
 
-// SetDisk gives a broker that does not run another directory.
+// SetDisk changes the data directory of a stopped broker.
 func (c *Cluster) SetDisk(name statement.BrokerName, dir string) {
 	b := c.brokers[name]
 	b.mu.Lock()
@@ -109,7 +109,7 @@ func (c *Cluster) SetDisk(name statement.BrokerName, dir string) {
 	b.idleNow = false
 }
 
-// NewDisk gives a broker that does not run an empty directory, which prepare fills.
+// NewDisk gives a stopped broker a new, empty data directory, and calls prepare to initialise it.
 func (c *Cluster) NewDisk(name statement.BrokerName, prepare func(storage.Options) error) {
 	c.Deployment.T.Helper()
 	dir := c.newDir(name)
@@ -174,7 +174,7 @@ func (c *Cluster) WaitFor(what string, holds func() bool) {
 // Pass lets virtual time pass. It takes no real time, and everything that is due meanwhile happens.
 func (c *Cluster) Pass(d time.Duration) { time.Sleep(d) }
 
-// Ready waits until brokers answer for the cluster.
+// Ready waits until each of the named brokers can serve linearizable reads.
 func (c *Cluster) Ready(names ...statement.BrokerName) {
 	c.Deployment.T.Helper()
 	for _, name := range names {
@@ -263,7 +263,9 @@ func (c *Cluster) Decide(proof statement.Proof) {
 // ListInPolicy publishes a policy revision that lists the named broker.
 func (c *Cluster) ListInPolicy(name statement.BrokerName) {
 	c.Deployment.T.Helper()
-	c.FileAnywhere() // log another event first, because brokers in the initial revisions count as possible founders
+	// Log some other event first. If the log held only policy revisions so far, the new broker would be taken for a
+	// founding member of the cluster.
+	c.FileAnywhere()
 	proof := c.listingPolicy(name)
 	c.Decide(proof)
 	c.Deployment.AdoptPolicy(proof)

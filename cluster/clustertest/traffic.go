@@ -52,7 +52,8 @@ func (h *host) reports(ctx context.Context) {
 		if network.Sleep(ctx, d.upTo(10*time.Second)) != nil {
 			return
 		}
-		// A batch of 6 is large enough to be compressed in the raft log, and one of 20 in events.db too.
+		// Vary the size to exercise compression. A batch of 6 commands is compressed in the raft log, and a batch of 20
+		// is also compressed in events.db.
 		proof := h.batch([]int{2, 2, 6, 20}[d.IntN(4)])
 		heard, err := (&client{run: r, dice: d}).once(ctx, r.anyBroker(d).Name, proof)
 		if err == nil && heard.kind == "" {

@@ -15,9 +15,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// carryoverPrefix, followed by the number of archived events, names the archive snapshot's file in EventsDir. The file
-// holds the snapshot's bytes, and then an index: one checksummed keptRow for each event that the snapshot keeps, in
-// order.
+// carryoverPrefix starts the name of the archive snapshot's file in EventsDir. The name ends with the number of
+// archived events, as in carryover-512. The file holds the snapshot, followed by an index of the events that are
+// included in it: one checksummed keptRow per event, in order.
 const carryoverPrefix = "carryover-"
 
 // archived describes the archive snapshot's file, and is stored in events.db. The zero value means that nothing is
@@ -30,7 +30,8 @@ type archived struct {
 	Kept  int64          // number of keptRows after the snapshot
 }
 
-// keptRow locates one kept event inside the archive snapshot.
+// keptRow is one entry in the index of an archive snapshot's file. The snapshot includes some archived events in full,
+// and a keptRow says where one of them is.
 type keptRow struct {
 	Index         uint64
 	Offset, Bytes int64
@@ -155,7 +156,8 @@ func (r keptRow) read(file sealedFile) ([][]byte, error) {
 	return [][]byte{leaf}, nil
 }
 
-// keptRows builds the index of the events that an archive snapshot keeps, which are at the end of its bytes.
+// keptRows builds the index of the events that are included in an archive snapshot. It searches for them backwards,
+// because they are stored at the end of the snapshot.
 func keptRows(c *carryover.Carryover) []byte {
 	rows := make([]byte, len(c.Kept())*keptRowBytes)
 	data := c.Bytes()

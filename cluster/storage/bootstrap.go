@@ -20,11 +20,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// foundingKey is where raft.db keeps the chain that this disk was bootstrapped with.
+// foundingKey is the raft.db key for the policy revisions with which this broker was bootstrapped.
 var foundingKey = []byte("pim-founding")
 
-// Founding is the policy chain that a deployment begins with. The brokers of its newest revision are the first voters,
-// and its keys are the ones that may speak raft until the log has a policy.
+// Founding holds the policy revisions with which a cluster starts. The brokers that the newest revision lists are the
+// first voters. Until the raft log contains a policy, only their keys are accepted on raft connections.
 type Founding struct {
 	Chain   policy.Chain
 	Origin  statement.Hash   // identifies the cluster: the hash of the initial revisions, or of Restore
@@ -44,7 +44,8 @@ func newFounding(proofs []statement.Proof) (Founding, error) {
 	return f, nil
 }
 
-// MayBeOrigin reports whether origin belongs to a cluster that was bootstrapped with some prefix of chain.
+// MayBeOrigin reports whether origin, a cluster's ID, could have come from bootstrapping with the first n revisions of
+// chain, for any n.
 func MayBeOrigin(chain policy.Chain, origin statement.Hash) bool {
 	for possible := range origins(chain) {
 		if possible == origin {
@@ -54,8 +55,8 @@ func MayBeOrigin(chain policy.Chain, origin statement.Hash) bool {
 	return false
 }
 
-// origins yields the origin for each prefix of chain, shortest first. An origin is the hash of the JSON list of those
-// revisions.
+// origins yields the ID (Founding.Origin) that a cluster would have if it were bootstrapped with the first revision of
+// chain, then with the first two, and so on. The ID is the hash of the JSON list of those revisions.
 func origins(chain policy.Chain) iter.Seq[statement.Hash] {
 	return func(yield func(statement.Hash) bool) {
 		list := sha256.New()
@@ -73,8 +74,8 @@ func origins(chain policy.Chain) iter.Seq[statement.Hash] {
 	}
 }
 
-// encode returns the revisions as a JSON list. For a long chain, it returns the output of policy.Save followed by the
-// origin.
+// encode serialises f for raft.db, normally as a JSON list of its revisions. A long chain is stored in the format of
+// policy.Save instead, followed by f.Origin.
 func (f Founding) encode() ([]byte, error) {
 	if f.Chain.IsLong() {
 		return append(policy.Save(f.Chain), f.Origin[:]...), nil
@@ -126,8 +127,8 @@ func Bootstrap(config Options, chain []statement.Proof) error {
 	return nil
 }
 
-// checkTarget refuses a broker that the newest policy does not list, and a directory that holds anything of a broker's
-// disk.
+// checkTarget checks that the newest policy revision lists this broker, and that its directory holds no broker data
+// yet.
 func (f Founding) checkTarget(config Options) error {
 	if _, listed := f.Chain.Current().Brokers[config.Name]; !listed {
 		return fmt.Errorf("broker %s is not in the policy", config.Name)
@@ -207,7 +208,7 @@ func formatRaft(config Options, mark string, begin Founding, voters raft.Configu
 	return errors.Join(store.Set(foundingKey, data), store.Set(idKey, []byte(mark)))
 }
 
-// writeVoters writes the first entry of raft's log: who votes.
+// writeVoters writes the first entry of the raft log, which lists the cluster's initial voters.
 func writeVoters(config Options, store *raftboltdb.BoltStore, kept raft.SnapshotStore,
 	voters raft.Configuration) error {
 	of := raft.DefaultConfig()

@@ -12,9 +12,9 @@ const (
 	maxCachedEntry = 16 << 10 // bytes of data
 )
 
-// CachedLog keeps the newest entries in memory once they are stored: brokers read each one back about a dozen times.
-// It belongs right above the store, where it sees every deletion. Unlike raft.LogCache it returns the store's errors as
-// they are, so that a full disk is still recognised.
+// CachedLog caches the newest raft entries in memory, because each entry is read back about a dozen times. It must wrap
+// the underlying store directly, so that no deletion bypasses it. Unlike raft.LogCache, it returns the store's errors
+// unchanged, so callers can still recognise a full disk.
 type CachedLog struct {
 	raft.LogStore
 
@@ -55,7 +55,7 @@ func (c *CachedLog) StoreLogs(entries []*raft.Log) error {
 	return err
 }
 
-// DeleteRange forgets entries.
+// DeleteRange deletes a range of entries from the store, and empties the cache.
 func (c *CachedLog) DeleteRange(first, last uint64) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()

@@ -11,8 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A raft entry is a command in JSON. A payload of largePayload bytes or more may instead follow the JSON as a gzip
-// member, framed like an event in a bundle. This also avoids the overhead of base64.
+// A raft entry holds a command as JSON. If the command's payload has largePayload bytes or more, the payload may be
+// taken out of the JSON and appended in gzip format, which also avoids the overhead of base64. The compressed data
+// starts with a length prefix, like an event in a bundle of the audit log.
 const (
 	largePayload = 4 << 10
 	lengthBytes  = 4 // size of the length prefix in that framing

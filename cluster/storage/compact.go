@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// pruneMax is the most sealed events that are deleted from events.db in place. With more, the file is rewritten,
-	// because bbolt never shrinks a file and writes its list of free pages at every commit.
+	// pruneMax decides how events are removed from events.db once they are in compressed files. Up to this many are
+	// deleted in place. For more, the database is rewritten, because bbolt never shrinks a file, and a long list of
+	// free pages would be written at every commit.
 	pruneMax = 4 * audit.Width
 	// removeMax is how many archived bundles are removed in one step.
 	removeMax = 1024
@@ -47,7 +48,8 @@ func (l *EventLog) compactStep() error {
 		return err
 	}
 	if l.tail+audit.Width <= l.Len() {
-		return l.sealNext() // seal every full bundle first, so that a rewrite has little to copy
+		// Move all full bundles into compressed files first, so that a later rewrite of events.db has little to copy.
+		return l.sealNext()
 	}
 
 	switch from, err := l.firstKey(bucketEvents, l.tail); {
@@ -92,8 +94,8 @@ func (l *EventLog) firstKey(bucket []byte, atMost uint64) (first uint64, err err
 	return first, err
 }
 
-// prune deletes the events and checksums before the tail from events.db. It keeps the last of those checksums, from
-// which the tail's hash chain continues.
+// prune deletes from events.db the events that have been sealed or archived, and their checksums. It keeps the last of
+// those checksums, because the hash chain of the remaining events starts from it.
 func (l *EventLog) prune() error {
 	return l.update(func(tx *bbolt.Tx) error {
 		return errors.Join(deleteBefore(tx.Bucket(bucketEvents), l.tail), deleteBefore(tx.Bucket(bucketSums), l.tail-1))
@@ -138,7 +140,9 @@ func (l *EventLog) removeArchived() (isDone bool, err error) {
 // removeLeftovers removes unfinished files and outdated archive snapshots.
 func (l *EventLog) removeLeftovers() error {
 	dir := filepath.Join(l.dir, EventsDir)
-	listed, err := os.ReadDir(dir) // The listing is small: at most 2 000 names, plus one for every 256 million events.
+	// Listing the directory is cheap, because most bundles are in subdirectories. It has at most 2 000 names, plus one
+	// for every 256 million events.
+	listed, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return orNoRoom(err)
 	}

@@ -36,7 +36,8 @@ const (
 // parts lists the files that every complete data directory has.
 var parts = []string{idFile, RaftFile, EventsFile, SnapshotsDir}
 
-// openTimeout bounds the wait for a lock that another process holds: by default bbolt waits for ever.
+// openTimeout is how long to wait for a database that another process has locked. By default, bbolt would wait for
+// ever.
 const openTimeout = 2 * time.Second
 
 // idKey is where raft.db carries the disk's id.
@@ -85,7 +86,7 @@ func checkUnused(dir string) error {
 	return err
 }
 
-// newID draws a disk's id: 32 hex digits.
+// newID returns a random disk ID of 32 hex digits.
 func newID() string {
 	var raw [16]byte
 	rand.Read(raw[:]) // crypto/rand.Read never fails
@@ -105,8 +106,8 @@ func writeFile(path string, data []byte) error {
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// markDamaged prevents every later start on this disk. If the mark cannot be written either, the next start meets the
-// damage again.
+// markDamaged writes a marker file that stops the broker from ever starting on this data again. A failure to write it
+// is ignored: the broker will then run into the same damage after its next start.
 func markDamaged(dir string, why error) {
 	_ = writeFile(filepath.Join(dir, damagedFile), []byte(why.Error()+"\n"))
 }
@@ -153,7 +154,7 @@ func OpenRaft(dir string, change func(*bbolt.Options)) (*raftboltdb.BoltStore, e
 	return store, nil
 }
 
-// CheckID checks that raft.db and events.db both carry the disk ID mark.
+// CheckID checks that raft.db and events.db both contain the given disk ID.
 func CheckID(mark string, store *raftboltdb.BoltStore, log *EventLog) error {
 	inRaft, err := store.Get(idKey)
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {

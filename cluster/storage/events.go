@@ -25,11 +25,11 @@ var (
 	keyArchived   = []byte("archived") // in bucketDisk: the encoded archived struct
 )
 
-// readPiece is how many events a reader takes while it holds the log's lock.
+// readPiece is how many events are read each time the log's lock is taken. Longer reads release the lock in between.
 const readPiece = 64
 
-// EventLog is the committed events by index, as the bytes that will be audit leaves. Append is durable when it returns.
-// It is safe for concurrent use. The log has three parts, any of which may be empty:
+// EventLog stores the committed events by index, in the same encoding as the audit log. Events are safely on disk when
+// Append returns. It is safe for concurrent use. The log has three parts, any of which may be empty:
 //
 //	archived    before First, replaced by an archive snapshot (archived.go)
 //	sealed      full bundles, each in a compressed file that never changes (sealed.go)
@@ -55,7 +55,7 @@ type EventLog struct {
 	sum      statement.Hash // running checksum of all events
 	db       *bbolt.DB
 	archived archived
-	tail     uint64 // index of the tail's first event, a multiple of audit.Width
+	tail     uint64 // index of the first event that is neither sealed nor archived; a multiple of audit.Width
 }
 
 // nothing is the running checksum of an empty event log.
@@ -145,7 +145,7 @@ func (l *EventLog) load() error {
 	return err
 }
 
-// checkDiskID returns an error unless the event database belongs to the disk with this ID.
+// checkDiskID returns an error unless events.db contains the given disk ID.
 func (l *EventLog) checkDiskID(mark string) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -205,8 +205,8 @@ func (l *EventLog) checkSame(index uint64, events [][]byte) error {
 	return nil
 }
 
-// errDiffers is an ErrDamaged that does not mark the disk, because the cause of the mismatch may lie outside the event
-// log.
+// errDiffers means that a replayed event or an archive snapshot does not match the stored events. It wraps ErrDamaged,
+// but the disk is not permanently marked as damaged, because the fault may lie outside the event log.
 var errDiffers = fmt.Errorf("%w", ErrDamaged)
 
 // Read returns at most limit events from index on, in order, or none if there are none yet. Callers share the bytes and
@@ -253,8 +253,8 @@ func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error)
 	return events, nil
 }
 
-// piece reads the next chunk of the events in [index, end). A chunk never crosses a bundle, and sealed events are read
-// to the end of their gzip member.
+// piece reads the first few events of the range [index, end), all from the same bundle. From a compressed file it may
+// return more than readPiece events, because a whole gzip member is decompressed anyway.
 func (l *EventLog) piece(index, end uint64) ([][]byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

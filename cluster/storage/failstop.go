@@ -49,10 +49,11 @@ func (f *FailStop) end(why error) {
 var errLogCut = errors.New("the disk filled up while raft was replacing the end of its log; free disk space and " +
 	"start pim-brokerd again")
 
-// failStopLog passes the raft log's writes through a FailStop. It also stops the broker if the disk fills up just after
-// raft has deleted entries that conflict with a new leader's. If storing the replacements fails, raft continues as if
-// it had deleted nothing, acknowledges entries that it lacks, and panics when it applies them. The data on disk is
-// still intact in that case.
+// failStopLog wraps the raft log, so that a failed write stops the broker.
+//
+// A full disk normally does not stop it, with one exception: raft has just deleted entries that conflict with a new
+// leader's, and cannot store their replacements. Raft would carry on as if it had deleted nothing, acknowledge entries
+// that it lacks, and panic when applying them. The data on disk is still intact in that case.
 type failStopLog struct {
 	raft.LogStore
 	disk *FailStop
@@ -78,7 +79,7 @@ func (s failStopLog) StoreLogs(entries []*raft.Log) error {
 	return err
 }
 
-// DeleteRange forgets entries.
+// DeleteRange deletes a range of entries, and remembers whether that removed the end of the log.
 func (s failStopLog) DeleteRange(first, last uint64) error {
 	newest, err := s.LastIndex()
 	if err == nil {
@@ -101,9 +102,9 @@ func (s FailStopValues) Set(key, value []byte) error {
 	return s.Disk.Do(RaftFile, func() error { return s.StableStore.Set(key, value) })
 }
 
-// SetUint64 stores a number. Raft panics if it is told that its term was not stored, so that failure stops the broker
-// and returns no error. This is safe because every later write fails: the broker can neither vote in that term nor
-// accept an entry or a snapshot.
+// SetUint64 stores a number. If storing raft's term fails, it stops the broker but returns nil, because raft would
+// panic on the error. Hiding the error is safe, because all later writes fail, so the broker cannot vote in that term
+// or accept an entry or a snapshot.
 func (s FailStopValues) SetUint64(key []byte, value uint64) error {
 	err := s.Disk.Do(RaftFile, func() error { return s.StableStore.SetUint64(key, value) })
 	if err == nil || string(key) != termKey {

@@ -101,9 +101,10 @@ func openToRead(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// guarded runs a function that uses a bbolt database, and turns a panic or memory fault into ErrDamaged. bbolt maps the
-// file and trusts every page, so a corrupt page could otherwise crash the broker without explanation. About 7 in 1000
-// altered bytes had that effect. Checksums in the stored values detect the others.
+// guarded runs a function that uses a bbolt database, and turns a panic or memory fault into ErrDamaged. bbolt
+// memory-maps the file and does not validate its pages, so corruption could otherwise crash the broker without
+// explanation. When we altered single bytes, about 7 in 1000 caused such a crash. Our own checksums detect the other
+// cases.
 func guarded(use func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -100,7 +100,7 @@ func Quarantine(dir, aside string, now statement.Time) (string, error) {
 	return to, errors.Join(atomicfile.SyncDir(to), atomicfile.SyncDir(aside), atomicfile.SyncDir(dir))
 }
 
-// makeNewDir makes a directory of this name, or of this name and a number if it exists.
+// makeNewDir creates a new directory and returns its path. If the name is taken, it tries name.2, name.3 and so on.
 func makeNewDir(name string) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return "", err

@@ -27,7 +27,7 @@ func (k KnownDisks) Find(name statement.BrokerName) (statement.Disk, error) {
 	return statement.Disk(disk), nil
 }
 
-// Add stores the disk of a broker at the first contact.
+// Add stores another broker's disk ID. It is called on the first connection with that broker.
 func (k KnownDisks) Add(name statement.BrokerName, disk statement.Disk) error {
 	return k.Disk.Do(RaftFile, func() error {
 		return errors.Join(k.Store.Set(knownKey(name), []byte(disk)), addChecksums(k.Store, knownKey(name)))

@@ -10,9 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// CheckedLog puts a hash chain under raft's log, because raft-boltdb has no checksum and an altered byte would be
-// applied as another command. Each stored entry carries, in Extensions, the sum of the entry before and its
-// own: sha256(before | index | term | type | data). Raft never sees them.
+// CheckedLog adds a hash chain to the raft log. raft-boltdb has no checksums, so a corrupt entry could otherwise be
+// applied as a different command.
+//
+// Each entry's checksum is sha256(previous checksum | index | term | type | data). Both checksums are stored in the
+// entry's Extensions field, and removed again before raft sees the entry.
 type CheckedLog struct {
 	raft.LogStore
 }
@@ -22,8 +24,8 @@ const sumLength = sha256.Size
 // StoreLog stores one entry.
 func (s CheckedLog) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs stores entries, each chained to its predecessor. If the predecessor exists only in a snapshot from the
-// leader, all older entries are deleted first, so that the log never has a gap.
+// StoreLogs adds the chained checksums to entries, and stores them. After a snapshot from the leader, the new entries
+// may not directly follow the stored ones. The stored ones are then deleted first, so that the log never has a gap.
 func (s CheckedLog) StoreLogs(entries []*raft.Log) error {
 	if err := s.dropOlder(entries[0].Index); err != nil {
 		return err
@@ -42,7 +44,7 @@ func (s CheckedLog) StoreLogs(entries []*raft.Log) error {
 	return s.LogStore.StoreLogs(chained)
 }
 
-// dropOlder empties a log that would have a gap before the next entry.
+// dropOlder deletes all stored entries if there would be a gap between them and the entry with index next.
 func (s CheckedLog) dropOlder(next uint64) error {
 	last, err := s.LastIndex()
 	if err != nil || last == 0 || last+1 >= next {
@@ -55,9 +57,9 @@ func (s CheckedLog) dropOlder(next uint64) error {
 	return s.DeleteRange(first, last)
 }
 
-// DropUnlessHolds deletes the log's entries up to a snapshot's last index, unless the entry at that index has the
-// snapshot's term. Such entries may come from a deposed leader. Raft would keep them, and replicate them if this broker
-// became the leader.
+// DropUnlessHolds checks that the raft log contains a snapshot's last entry, given by its index and term. If not, it
+// deletes all entries up to that index, because they may be from a deposed leader. Raft itself would keep them, and
+// replicate them if this broker became the leader.
 func DropUnlessHolds(log raft.LogStore, index, term uint64) error {
 	first, err := log.FirstIndex()
 	if err != nil || first == 0 || first > index {
@@ -73,7 +75,7 @@ func DropUnlessHolds(log raft.LogStore, index, term uint64) error {
 	return log.DeleteRange(first, index)
 }
 
-// before returns the sum of the entry that precedes this one: zeros when the log starts here.
+// before returns the checksum of the preceding entry, or all zeros if there is none.
 func (s CheckedLog) before(entry *raft.Log, batch []*raft.Log) ([]byte, error) {
 	if len(batch) > 0 && batch[len(batch)-1].Index == entry.Index-1 {
 		return bytes.Clone(batch[len(batch)-1].Extensions[sumLength:]), nil

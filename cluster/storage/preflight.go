@@ -13,7 +13,8 @@ import (
 // and the newest events. It returns ErrDamaged for corrupt data. Its duration does not grow with the audit log, because
 // old events are checked only when they are read.
 //
-// pim-brokerd calls it in a process of its own first, because an altered page can also make bbolt run without end.
+// pim-brokerd first runs Preflight in a separate process, because a corrupt page can also send bbolt into an infinite
+// loop.
 func Preflight(dir string) error {
 	mark, err := ReadID(dir)
 	if err != nil {
@@ -56,7 +57,8 @@ func preflightRaft(dir, mark string) error {
 	})
 }
 
-// readValues returns raft's values in raft.db and our own, by name.
+// readValues returns all key-value pairs in raft.db: raft's term and vote, and the values that we store there
+// ourselves.
 func readValues(path string) (map[string][]byte, error) {
 	db, err := openToRead(path)
 	if err != nil {
@@ -84,7 +86,7 @@ func readValues(path string) (map[string][]byte, error) {
 	return values, nil
 }
 
-// raftToRead opens raft.db without changing a byte of it, after readValues has found its headers whole.
+// raftToRead opens raft.db read-only. Call readValues first, which checks that the file's headers are intact.
 func raftToRead(dir string) (*raftboltdb.BoltStore, error) {
 	return raftboltdb.New(raftboltdb.Options{Path: filepath.Join(dir, RaftFile),
 		BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: openTimeout}})

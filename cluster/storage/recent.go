@@ -8,14 +8,15 @@ const (
 	recentMaxBytes = 16 << 20
 )
 
-// recentEvents keeps the newest events in memory after they were stored or checked. Ten thousand streams read each new
-// event at about the same time. Readers share the bytes and must not change them.
+// recentEvents caches the events that were most recently written, or read and verified. It is needed because ten
+// thousand streams may read each new event at about the same time. Readers share the cached bytes, and must not change
+// them.
 type recentEvents struct {
 	mu    sync.RWMutex // guards bytes and slots
 	bytes int
 	slots [recentMax]struct {
 		index uint64
-		event []byte // nil in an empty slot
+		event []byte // the encoded event, or nil if this slot is unused
 	}
 }
 

@@ -132,7 +132,8 @@ func openToReserve(path string) (*os.File, uint64, error) {
 	return file, end, nil
 }
 
-// reserveIn gives a new database all of its reserve, or returns errNoRoom.
+// reserveIn preallocates reserveBytes of disk space for a new database file. It returns errNoRoom if it cannot get the
+// full amount.
 func reserveIn(path string, hooks Hooks) error {
 	file, end, err := openToReserve(path)
 	if err != nil {
@@ -149,8 +150,9 @@ func reserveIn(path string, hooks Hooks) error {
 	return err
 }
 
-// writtenEnd returns the offset up to which a database is known to have blocks. That is normally its high-water mark,
-// because bbolt writes every page below it. For a sparse copy, which has fewer blocks than that, it returns 0.
+// writtenEnd returns the offset up to which a database file is known to have disk blocks allocated. That is normally
+// the end of the pages in use, because bbolt has written all of those. If the file has fewer blocks than that, as a
+// sparse copy does, it returns 0.
 func writtenEnd(file *os.File) (uint64, error) {
 	used, err := usedBytes(file)
 	if err != nil {
@@ -183,8 +185,8 @@ func allocate(file *os.File, used, before uint64, hooks Hooks) (uint64, error) {
 	return before, nil
 }
 
-// usedBytes returns a database's high-water mark in bytes. One readable header is enough, because the other may be in
-// the middle of a write.
+// usedBytes returns the offset at which a bbolt file's used pages end. It reads that from the file's two headers, and
+// tolerates one being invalid, because bbolt may be writing it right now.
 func usedBytes(file *os.File) (uint64, error) {
 	size := uint64(os.Getpagesize())
 	used := uint64(0)
@@ -231,7 +233,8 @@ func freeBytes(dir string) uint64 {
 // errNoRoom means that a file was not made, and that nothing else has changed.
 var errNoRoom = errors.New("not enough disk space or file descriptors to create a file")
 
-// noRoomToGrow matches bbolt's error for ENOSPC and EDQUOT, which has its cause only as text.
+// noRoomToGrow matches the error that bbolt returns when it cannot grow a file on a full disk. We match the text,
+// because bbolt does not wrap the underlying ENOSPC or EDQUOT.
 var noRoomToGrow = regexp.MustCompile(`file resize error: .*: (no space left on device|disk quota exceeded)`)
 
 // IsFull reports whether a write failed only because the disk is full. The existing data is then intact, and the write

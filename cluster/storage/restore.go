@@ -57,7 +57,8 @@ func Restore(config Options, r Restored) error {
 	return nil
 }
 
-// formatRestored writes the disk. The disk's id comes last.
+// formatRestored fills a broker's data directory from a backup. It writes the disk ID file last, to mark the directory
+// as complete.
 func formatRestored(config Options, r Restored) error {
 	mark := newID()
 	log, err := OpenEvents(config.Dir)

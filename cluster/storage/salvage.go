@@ -19,19 +19,22 @@ const salvageBatch = 512
 
 // Salvaged is the data recovered from a stopped broker's disk: its events and the state that they produce.
 type Salvaged struct {
-	Carryover   *carryover.Carryover // the archive snapshot; nil if no events were dropped
-	State       *fsm.State
-	FromRaftLog int   // number of events found only in the raft log; a lost leader may have acknowledged them
+	Carryover *carryover.Carryover // the archive snapshot; nil if no events were dropped
+	State     *fsm.State
+	// FromRaftLog is the number of events that were found only in the raft log. They are included because the lost
+	// leader may have acknowledged them to clients.
+	FromRaftLog int
 	RaftError   error // why the raft log could not be used, or nil
 
 	log         *EventLog
 	fromRaftLog [][]byte // the events found only in the raft log
 }
 
-// Salvage reads the disk of a broker that does not run, and changes nothing on it. It returns the committed events and
-// also those that only raft's log holds, as if they were committed: when the other brokers are gone for good, nobody
-// can tell whether they were, and what was acknowledged must not be lost. Where raft.db or the snapshots are damaged,
-// it returns events.db alone, and RaftError has the reason. The caller closes the result.
+// Salvage recovers the events from a stopped broker's disk, without changing the disk. The caller closes the result.
+//
+// It treats all entries in the raft log as committed. With the other brokers gone, nobody can tell which ones really
+// were, and an acknowledged write must not be lost. If raft.db or the snapshots are damaged, it returns only the events
+// in the event log, and sets RaftError.
 func Salvage(dir string) (*Salvaged, error) {
 	path := filepath.Join(dir, EventsFile)
 	if _, err := os.Stat(path); err != nil {

@@ -28,12 +28,12 @@ type sealedBundle struct {
 	members []member
 }
 
-// member is one gzip member of a bundle's file.
+// member describes one gzip member of a bundle's file, that is, a section that can be decompressed on its own.
 type member struct {
 	Events uint16
 	Bytes  uint32
 	CRC    uint32         // covers the compressed bytes, since gzip's own CRC omits header and padding
-	Sum    statement.Hash // the running checksum after the member's last event
+	Sum    statement.Hash // checksum of the whole event log, up to the last event in this gzip member
 }
 
 func (b sealedBundle) encode(n uint64) []byte {
@@ -71,7 +71,8 @@ func (l *EventLog) bundlePath(n uint64) string {
 	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inAuditLog, "tile/entries/")+tiles.GzipSuffix)
 }
 
-// sealedEvents are the events of consecutive gzip members, with the index and running checksum at which they begin.
+// sealedEvents holds consecutive events that were read from a bundle's compressed file. It also has the first event's
+// index, and the running checksum of all earlier events.
 type sealedEvents struct {
 	first  uint64
 	before statement.Hash
@@ -139,7 +140,8 @@ func (l *EventLog) sealNext() error {
 	}, func() { l.tail += audit.Width })
 }
 
-// compressNext compresses the tail's first bundle, and returns the index and contents of its file.
+// compressNext compresses the oldest bundle of events that is not sealed yet. It returns the metadata to store in
+// events.db, and the contents of the bundle's file.
 func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
 	events, values, err := l.readTail(l.tail, l.tail+audit.Width)
 	if err == nil {
@@ -195,9 +197,9 @@ func (l *EventLog) SealedBundles() (first, end uint64) {
 	return l.archived.Size / audit.Width, l.tail / audit.Width
 }
 
-// Bundle returns the first width events of bundle n in the audit log's bundle format, wrapped as gzip. For a sealed
-// bundle, it returns the path of the whole bundle's file instead, which must not be modified. Bundle does no
-// compression or verification of its own.
+// Bundle returns the first width events of bundle n, as gzip data in the audit log's bundle format. If the bundle is
+// already sealed, it returns the path of the bundle's file instead, and the caller must not modify that file. Events
+// are passed on as they are stored, without further compression or verification.
 func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -95,7 +95,8 @@ func orNoRoom(err error) error {
 	return err
 }
 
-// withCRC appends a checksum of data and of the place where it is stored.
+// withCRC appends a CRC-32 to data. The CRC also covers place, the key under which the data is stored, so a value under
+// the wrong key fails the check.
 func withCRC(place, data []byte) []byte {
 	return binary.BigEndian.AppendUint32(data, crcOf(place, data))
 }

@@ -28,8 +28,9 @@ const (
 	snapshotSum   = "meta.sha256" // our checksum of meta.json
 )
 
-// unfinishedSuffix ends the name of a snapshot's directory while raft writes it. raft leaves the directory after a
-// crash and after most failed writes, so that a full disk would stay full.
+// unfinishedSuffix is the suffix of a snapshot's directory while raft is writing it. Raft does not delete such a
+// directory after a crash, or after most failed writes. We delete it ourselves, because otherwise a full disk would
+// stay full.
 const unfinishedSuffix = ".tmp"
 
 // keptSnapshots is how many snapshots a disk holds.
@@ -152,7 +153,7 @@ func OpenSnapshots(dir string, disk *FailStop, log io.Writer) (CheckedSnapshots,
 		return s, fmt.Errorf("snapshots: %w", err)
 	}
 	names, err := snapshotNames(s.dir)
-	for _, name := range names { // a crash may have left a snapshot without its checksum
+	for _, name := range names { // write any checksum file that is missing after a crash
 		err = errors.Join(err, s.writeSum(name))
 	}
 	return s, errors.Join(err, s.removeUnfinishedExcept(nil))
@@ -197,8 +198,9 @@ func (s CheckedSnapshots) writeSum(id string) error {
 	return writeFile(path, []byte(sumText(data)))
 }
 
-// Create begins a snapshot. Raft may write its own and the leader's at the same time, and names their directories by
-// term, index and millisecond. So each one begins in a millisecond of its own.
+// Create begins a new snapshot. Calls run one at a time and at least a millisecond apart, because raft names the
+// directory after the term, index and current millisecond. Otherwise a local snapshot and one from the leader could get
+// the same name.
 func (s CheckedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64,
 	transport raft.Transport) (raft.SnapshotSink, error) {
@@ -222,7 +224,7 @@ type checkedSink struct {
 	store CheckedSnapshots
 }
 
-// Write writes some of the state.
+// Write appends data to the snapshot's file. A disk failure stops the broker.
 func (s checkedSink) Write(data []byte) (n int, err error) {
 	err = s.store.disk.Do(SnapshotsDir, func() error {
 		n, err = s.SnapshotSink.Write(data)
@@ -250,8 +252,9 @@ func (s checkedSink) Cancel() error {
 	return errors.Join(s.finish(s.SnapshotSink.Cancel), s.store.removeUnfinished(s.ID()))
 }
 
-// finish calls raft's Close or Cancel. If that fails, raft leaves its file open, so deleting the file would free no
-// space until a garbage collection. finish empties it, unless raft has already moved the snapshot into place.
+// finish calls raft's Close or Cancel, and truncates the unfinished snapshot's file if the call fails. Deleting the
+// file would not be enough: raft leaves it open, so its space would stay in use until Go's garbage collector closed it.
+// A snapshot that raft has already moved into place is left alone.
 func (s checkedSink) finish(closeOrCancel func() error) error {
 	dir := filepath.Join(s.store.dir, s.ID())
 	state, err := os.OpenFile(filepath.Join(dir+unfinishedSuffix, snapshotState), os.O_WRONLY, 0)

@@ -9,12 +9,12 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// SpareFile is an empty file with preallocated blocks. They are released just before archived events are dropped,
-// because a drop has to write before it frees any space.
+// SpareFile is the name of a file that only reserves disk space. The space is released just before archived events are
+// dropped, because a drop must write new files before it can delete old ones.
 const SpareFile = "spare"
 
-// SetAside preallocates the given number of bytes for SpareFile, and reports whether the file has them. It allocates
-// nothing unless twice the missing amount is free.
+// SetAside reserves the given number of bytes of disk space in SpareFile, and reports whether it succeeded. It
+// allocates nothing if that would take more than half of the free space.
 func SetAside(dir string, bytes int64, hooks Hooks) bool {
 	file, err := os.OpenFile(filepath.Join(dir, SpareFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

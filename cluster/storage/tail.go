@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An event of largeEvent bytes or more is compressed once, on its own, when it is appended. The same gzip member is
-// reused in the audit log's partial bundle and in the sealed one. Responses can wait for this, so the fastest level is
-// used.
+// An event of largeEvent bytes or more is compressed on its own when it is appended. The compressed bytes are later
+// reused in the audit log's bundles, both partial and sealed. A client may be waiting for the append, so the fastest
+// compression level is used.
 const (
 	largeEvent = 16 << 10
 	largeLevel = gzip.BestSpeed
@@ -142,7 +142,7 @@ func (l *EventLog) values(bucket []byte, index, end uint64) (found [][]byte, err
 	return found, nil
 }
 
-// length returns the number after a bucket's last key.
+// length returns a bucket's highest key plus one, or 0 if the bucket is empty.
 func length(b *bbolt.Bucket) uint64 {
 	last, _ := b.Cursor().Last()
 	if last == nil {

@@ -13,8 +13,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// CheckedValues adds a checksum to each of raft's own values, its term and its vote: a broker with an altered one could
-// vote twice. A value and its checksum are one write.
+// CheckedValues adds a checksum to raft's stored term and vote, because a broker could vote twice if either were
+// corrupted. Each value is stored together with its checksum in a single write.
 type CheckedValues struct {
 	raft.StableStore
 }

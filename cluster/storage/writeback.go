@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// WriteBackSnapshot sends what raft has written of an unfinished snapshot to the disk. It makes nothing durable and
-// reports no error: raft's own sync does both, and then has little left to write.
+// WriteBackSnapshot starts flushing a partly written snapshot to disk in the background, so that raft's final fsync has
+// little left to do. It guarantees nothing and returns no error, because that fsync will report any failure.
 func WriteBackSnapshot(dir, id string) {
 	file, err := os.Open(filepath.Join(dir, SnapshotsDir, id+unfinishedSuffix, snapshotState))
 	if err != nil {

@@ -88,12 +88,13 @@ func (d *Admission) hello() Hello {
 // Seats returns the members in raft's configuration, or nil before raft has started.
 func (d *Admission) Seats() []Seat { return SeatsOf(d.Raft.Load()) }
 
-// errNoVote is the answer to vote requests while a joining broker has not yet seen itself added. It cannot know what
-// its previous disk stored or voted for.
+// errNoVote is how a joining broker answers vote requests until it appears in raft's configuration. It may be replacing
+// a lost disk, and cannot know which entries and votes that disk held.
 var errNoVote = errors.New("this broker does not vote until it has been added to the cluster")
 
-// mayVote reports whether this broker may vote. Others may still count a broker as a voter after its disk was replaced
-// by an empty one. Its vote could then elect a leader that lacks what the lost disk had acknowledged.
+// mayVote reports whether this broker may vote. A broker that joined with an empty disk must first appear in raft's
+// configuration under its new ID. Until then, others may mistake it for the voter that had the old disk, and its vote
+// could elect a leader that lacks acknowledged entries.
 func (d *Admission) mayVote() bool {
 	return !d.joined() || slices.ContainsFunc(d.Seats(), func(s Seat) bool { return s.ID() == d.id })
 }
@@ -120,9 +121,9 @@ func (d *Admission) check(name statement.BrokerName, g Hello) error {
 	return d.rememberDisk(name, g.Disk)
 }
 
-// checkFounding refuses a broker from another cluster. Founding brokers compare their origins. A broker that joined
-// later does not know the origin, so it sends the deployment ID instead, and checks a founder's origin with
-// mayHaveFounded.
+// checkFounding refuses a broker that belongs to another cluster. Two founding brokers must have the same origin, the
+// hash that identifies their cluster. A broker that joined later does not know that hash. It sends the deployment ID
+// instead, and uses mayHaveFounded to check that a founder's origin is plausible.
 func (d *Admission) checkFounding(seat Seat, g Hello) error {
 	same := g.Origin == d.founding.Origin
 	switch {
@@ -137,14 +138,16 @@ func (d *Admission) checkFounding(seat Seat, g Hello) error {
 	return nil
 }
 
-// mayHaveFounded reports whether the sender of g could be a founder of the cluster that this broker joined. It accepts
-// the origin of the newest known restore, or of a later restore that an operator signed and that this broker's log has
-// not reached yet. If no restore is known, it also accepts the origin of any prefix of the known policy revisions.
+// mayHaveFounded reports whether g.Origin, the sender's cluster ID, could be that of the cluster which this broker
+// joined. The ID may be the hash of the newest restore that we know of. It may also come from a later restore that an
+// operator signed and that our log has not reached yet. If we know of no restore, it may be the hash of the first n
+// policy revisions, for any n.
 func (d *Admission) mayHaveFounded(g Hello) bool {
 	chain := d.founding.Chain
 	var epoch fsm.Epoch
 	var events uint64
-	_ = d.readState(func(state *fsm.State) { // a failed node uses the policies that it joined with
+	// If the node has stopped on a fatal error, the read fails, and the policies that it joined with are used.
+	_ = d.readState(func(state *fsm.State) {
 		epoch = state.Epoch()
 		events = state.Index()
 		if state.Chain().Ref().Revision > chain.Ref().Revision {
@@ -172,10 +175,11 @@ func (d *Admission) mayHaveFounded(g Hello) bool {
 	return err == nil
 }
 
-// checkMembership refuses a broker that is not a member. Any broker in raft's configuration is accepted, because its
-// vote may be needed to commit its own removal. A founder that is not in it was removed permanently. A joining broker
-// that is not in it may have been added while this broker was offline, and can prove that with the operator's signed
-// message.
+// checkMembership refuses a broker that is not a member of the cluster. Any broker in raft's configuration is accepted,
+// even while it is being removed, because its vote may be needed to commit the removal.
+//
+// A founding broker that is missing from the configuration was removed permanently. Any other broker may have been
+// added while we were offline, and can prove that with the operator's signed message.
 func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 	seats := d.Seats()
 	if slices.ContainsFunc(seats, func(s Seat) bool { return s.ID() == g.ID }) {

@@ -6,7 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Answers numbers the AppendEntries requests of this broker, and knows the newest that each other broker answered.
+// Answers gives each outgoing AppendEntries request a sequence number, and records the newest request that each
+// follower has answered. The leader uses this to confirm that it still leads.
 type Answers struct {
 	mu     sync.Mutex // guards sent and newest
 	sent   uint64
@@ -15,7 +16,7 @@ type Answers struct {
 
 type answered struct{ number, term uint64 }
 
-// Next returns the next sequence number, which orders the call relative to all AppendEntries requests.
+// Next returns a new sequence number. Every AppendEntries request that is sent after this call gets a higher one.
 func (a *Answers) Next() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -23,8 +24,8 @@ func (a *Answers) Next() uint64 {
 	return a.sent
 }
 
-// After reports whether broker id has accepted this broker as the term's leader, in a request with a sequence number
-// above the given one.
+// After reports whether the follower id has answered a request that was sent after the given sequence number, and
+// accepted this broker as the leader of the given term.
 func (a *Answers) After(number, term uint64, id raft.ServerID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

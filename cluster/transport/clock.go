@@ -25,9 +25,9 @@ const (
 // errAhead refuses a message from a leader whose clock may be ahead.
 var errAhead = errors.New("the leader's timestamps are ahead of most brokers' clocks")
 
-// Clocks checks the leader's timestamps against the voters' clocks. An entry that is ahead of most of them is not
-// stored, so it is never committed, and the leader is refused so that another is elected. If only this broker's clock
-// is wrong, it keeps following the leader.
+// Clocks protects against a leader whose clock is ahead. If an entry's timestamp is ahead of most voters' clocks, this
+// broker does not store the entry, so it is never committed. It also refuses the leader for a while, so that another is
+// elected. If only this broker's own clock disagrees, it keeps following the leader.
 type Clocks struct {
 	now   func() statement.Time
 	votes func() []Seat
@@ -72,7 +72,7 @@ func (c *Clocks) check(id raft.ServerID, sent any) (ahead statement.Time, err er
 	return 0, nil
 }
 
-// timeOf returns the time in a command; 0 where there is none.
+// timeOf returns the leader's timestamp on a raft entry, or 0 if the entry is not a valid command.
 func timeOf(entry *raft.Log) statement.Time {
 	var command struct {
 		At statement.Time `json:"at"`

@@ -20,11 +20,12 @@ type follower struct {
 	// and holds the commit index that the follower was last sent.
 	next    raft.AppendEntriesRequest
 	sending bool
-	early   *earlyAppend // the request from sendEarly; nil once raft has sent entries itself
+	early   *earlyAppend // the request that sendEarly sent ahead of raft; cleared when raft next sends entries
 }
 
-// AnnounceCommit sends followers the empty AppendEntries request that raft itself sends after its CommitTimeout. The
-// commit index in it never passes what the follower has accepted in this term.
+// AnnounceCommit tells the followers the new commit index right away, in an empty AppendEntries request. Raft would
+// send the same request, but only after its CommitTimeout. The index is capped at the last entry that each follower has
+// accepted in this term.
 func (t *Transport) AnnounceCommit(term, commit uint64) {
 	t.commits.mu.Lock()
 	defer t.commits.mu.Unlock()

@@ -2,12 +2,13 @@ package transport
 
 import "github.com/hashicorp/raft"
 
-// Raft's leader syncs new entries to its own disk before it sends them, so a commit waits for two disks in a row. This
-// file sends them during the leader's write instead (section 10.2.1 of the Raft dissertation).
+// The raft library syncs new entries to the leader's disk before it sends them to the followers, so a commit waits for
+// two disk writes in a row. This file sends the entries during the leader's write instead (section 10.2.1 of the Raft
+// dissertation).
 //
-// Raft sees a follower's response only when it sends the same entries itself, which is after its own write. So it
-// commits nothing that it would not have committed anyway. A leader whose write fails or is interrupted never leads in
-// that term again, so no other entry can get the same index and term.
+// That is safe for two reasons. First, we hold back a follower's response until raft sends the same entries itself,
+// after its own write, so raft commits nothing too early. Second, a leader whose write fails or is interrupted never
+// leads in that term again, so no other entry can get the same index and term.
 
 // earlyAppend is an AppendEntries request that was sent before raft asked for it.
 type earlyAppend struct {
@@ -51,7 +52,8 @@ func (t *Transport) sendEarly(entries []*raft.Log, commit uint64) {
 	}
 }
 
-// takeEarly returns the completed early request that had exactly the entries of raft's request, or nil.
+// takeEarly checks whether sendEarly has already sent exactly the entries in raft's request. If so, it waits for the
+// follower's response and returns that exchange. Otherwise it returns nil.
 func (t *Transport) takeEarly(id raft.ServerID, request *raft.AppendEntriesRequest) *earlyAppend {
 	var early *earlyAppend
 	t.commits.mu.Lock()

@@ -10,19 +10,22 @@ func (t *Transport) NoteSnapshot(index uint64) {
 	t.snapshot = max(t.snapshot, index)
 }
 
-// snapshotIndex returns the newest entry that raft has both in a snapshot and applied.
+// snapshotIndex returns the index of the last entry in this broker's newest snapshot, or of the last entry that raft
+// has applied, whichever is lower.
 func (t *Transport) snapshotIndex() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return min(t.snapshot, t.admission.Raft.Load().AppliedIndex())
 }
 
-// fitToSnapshot removes from a leader's request the entries that this broker already has in a snapshot. They are
-// committed, so every later leader has the same ones. Raft would compare them with its log, where they are missing or
-// are a deposed leader's entries. It would then refuse the request and be sent the same snapshot, in an endless loop.
+// fitToSnapshot adjusts a request from the leader, to work around two problems in raft.
 //
-// It also limits the commit index to the entries that the request vouches for. Raft limits it to the end of its own
-// log, which may be a deposed leader's.
+// First, it removes the entries that this broker's snapshot already covers. That is safe, because they are committed,
+// so every later leader has the same ones. Raft would look for them in its log, where they are missing or come from a
+// deposed leader. It would refuse the request, and the leader would resend the same snapshot for ever.
+//
+// Second, it caps the commit index at the request's last entry. Raft caps it only at the end of its own log, which may
+// hold a deposed leader's entries.
 func fitToSnapshot(request *raft.AppendEntriesRequest, snapshot uint64) {
 	count := uint64(len(request.Entries))
 	request.LeaderCommitIndex = min(request.LeaderCommitIndex, request.PrevLogEntry+count)

@@ -7,11 +7,12 @@ import "github.com/hashicorp/raft"
 // broker won.
 func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// answerHeartbeat answers a heartbeat of raft's current term, and reports whether the message was one. Raft's main loop
-// may be waiting for the disk, and a leader that hears no answers steps down.
+// answerHeartbeat replies directly if rpc is a heartbeat in the current term, and reports whether it did. It bypasses
+// raft's main loop, which may be blocked on the disk, because a leader that gets no replies steps down.
 //
-// The answer changes nothing. It says only that this broker has not voted in a later term, which holds because raft
-// raises its term before it votes. The main loop gets the heartbeat afterwards, as if the network had delayed it.
+// This is safe, because the reply changes no state. It only confirms that this broker has not voted in a later term,
+// and raft always raises its term before it votes. The main loop still gets the heartbeat afterwards, as if the network
+// had delayed it.
 func (t *Transport) answerHeartbeat(rpc raft.RPC) bool {
 	request, is := rpc.Command.(*raft.AppendEntriesRequest)
 	if !is || !isHeartbeat(request) || request.Term != t.admission.Raft.Load().CurrentTerm() {
@@ -31,7 +32,8 @@ func isHeartbeat(request *raft.AppendEntriesRequest) bool {
 	return request.PrevLogEntry == 0 && len(request.Entries) == 0 && request.LeaderCommitIndex == 0
 }
 
-// passHeartbeats gives raft's main loop the heartbeats that were answered, until the transport closes.
+// passHeartbeats forwards heartbeats to raft's main loop after answerHeartbeat has replied to them. It runs until the
+// transport closes.
 func (t *Transport) passHeartbeats() {
 	for {
 		select {

@@ -15,9 +15,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Transport is raft's transport. Outbound messages use raft's own network transport. Each accepted connection has a
-// network transport of its own, so that the sender in every message can be compared with the broker at the other end.
-// Raft itself believes the sender, so a broker without a vote could stand for election in the name of a voter.
+// Transport implements raft.Transport. Outgoing messages share one raft.NetworkTransport. Each incoming connection gets
+// a separate one, so that we know which authenticated broker sent each message. Raft itself trusts the sender's name in
+// a message, which would let a non-voting broker stand for election under a voter's name.
 type Transport struct {
 	*raft.NetworkTransport // used only for outgoing connections
 	Answers                Answers
@@ -65,8 +65,9 @@ func (t *Transport) StartElection() {
 	t.deliver(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
-// ReleaseCandidate makes raft forget its leader, as if the leader had timed out. It delivers a heartbeat that names no
-// leader, has no entries and does not raise the term. If a leader was elected meanwhile, it is elected again.
+// ReleaseCandidate frees a stuck raft candidate by making it forget its leader, as if the leader had timed out. To do
+// that, it gives raft a fake heartbeat for the given term that names no leader. If a leader has been elected in the
+// meantime, that leader is simply elected again.
 func (t *Transport) ReleaseCandidate(term uint64) {
 	t.deliver(&raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
 		Term: term})
@@ -77,7 +78,7 @@ func (t *Transport) deliver(message any) {
 	t.Receive(raft.RPC{RespChan: make(chan raft.RPCResponse, 1), Command: message})
 }
 
-// Receive gives raft a message, as if it had come by a connection.
+// Receive passes a message to raft, as if it had arrived over the network.
 func (t *Transport) Receive(rpc raft.RPC) { t.running.Go(func() { t.pass(rpc) }) }
 
 // pass waits until raft's main loop takes a message, or the transport closes.
@@ -193,7 +194,8 @@ func (r snapshotReader) Read(p []byte) (int, error) {
 	return r.state.Read(p)
 }
 
-// admit refuses a message that is malformed, names another sender, or was stamped ahead of most clocks.
+// admit reports whether an incoming message may be passed to raft. It refuses a message that is malformed, claims to be
+// from another broker, or has a timestamp ahead of most brokers' clocks.
 func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
 	err := checkWellFormed(rpc.Command)
 	if err == nil && !namesItsSender(id, rpc.Command) {
@@ -233,7 +235,8 @@ func asksForVote(sent any) bool {
 	}
 }
 
-// namesItsSender reports whether a message names its sender.
+// namesItsSender reports whether the sender in a message's header matches id, the authenticated broker that sent the
+// message.
 func namesItsSender(id raft.ServerID, sent any) bool {
 	says, has := sent.(raft.WithRPCHeader)
 	if !has {
@@ -266,7 +269,7 @@ func (t *Transport) Close() error {
 	return err
 }
 
-// oneConnection is the listener of one connection, already accepted.
+// oneConnection wraps an accepted connection as a listener that returns only that connection.
 type oneConnection struct {
 	net.Conn
 	accepted atomic.Bool

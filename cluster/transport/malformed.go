@@ -25,7 +25,8 @@ func checkWellFormed(sent any) error {
 	return nil
 }
 
-// isEntryAt reports whether raft can store an entry at an index and apply it. The state machine checks commands.
+// isEntryAt reports whether an entry has the expected index, and is one that raft can store and apply. It does not look
+// inside commands, which the state machine validates.
 func isEntryAt(entry *raft.Log, index uint64) bool {
 	if entry == nil || entry.Index != index {
 		return false

@@ -7,19 +7,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// abstainFor is how long a leader that resigned does not stand for election: longer than the others need to elect one.
+// abstainFor is how long a leader that has resigned waits before it stands for election again. That gives the other
+// brokers enough time to elect a new leader.
 const abstainFor = 3 * time.Second
 
 var errResigned = errors.New("this broker has stepped down as leader")
 
-// resignation is the newest term that this broker gave up, and when.
+// resignation records in which term, and at what time, this broker last resigned as leader.
 type resignation struct {
 	term uint64
 	at   time.Time
 }
 
-// Resign ends this broker's leadership of a term: no more heartbeats or entries of that term leave. The others elect a
-// leader, and raft here steps down when its lease ends. That works even while raft's main loop waits for a disk.
+// Resign makes this broker give up its leadership, by blocking all outgoing heartbeats and entries of the given term.
+// The other brokers then elect a new leader, and the local raft steps down when its lease expires. This works even
+// while raft's main loop is blocked on the disk.
 func (t *Transport) Resign(term uint64) { t.resigned.Store(&resignation{term, time.Now()}) }
 
 func (t *Transport) hasResigned(term uint64) bool {
@@ -27,7 +29,8 @@ func (t *Transport) hasResigned(term uint64) bool {
 	return last != nil && last.term == term
 }
 
-// RequestPreVote sends raft's request, unless this broker has just resigned.
+// RequestPreVote asks another broker whether it would vote for this one. It fails if this broker has just resigned as
+// leader, so that it is not elected again at once.
 func (t *Transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, request *raft.RequestPreVoteRequest,
 	response *raft.RequestPreVoteResponse) error {
 	if last := t.resigned.Load(); last != nil && time.Since(last.at) < abstainFor {

@@ -43,9 +43,9 @@ type Status struct {
 type Peers interface {
 	// Index asks the leader for its current number of events. It fails if that broker does not lead.
 	Index(ctx context.Context, leader statement.BrokerName) (uint64, error)
-	// Sum asks a broker for the running checksum after the given number of events, which it must have. ErrNoSums means
-	// that its version has no checksums. The broker must answer without confirming its leadership, because it may need
-	// the caller for a majority.
+	// Sum asks a broker for the running checksum of the given number of events, all of which it must have. It returns
+	// ErrNoSums if that broker's release is too old to have checksums. The leader must answer without first confirming
+	// its leadership, because it may lack a majority until the caller has caught up.
 	Sum(ctx context.Context, leader statement.BrokerName, events uint64) (statement.Hash, error)
 	// Status asks any broker for its status, and for the policy revisions that it knows after the given one.
 	Status(ctx context.Context, name statement.BrokerName, revision uint64) (Status, error)
@@ -69,7 +69,7 @@ func NewOutbound(network Network, admission *Admission) outbound {
 	return outbound{Network: network, idleListener: newIdleListener(), admission: admission}
 }
 
-// Dial reaches another broker.
+// Dial connects to another broker and performs the handshake.
 func (o outbound) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -126,7 +126,7 @@ func (m *idleListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// Close ends Accept.
+// Close unblocks Accept, which then returns net.ErrClosed.
 func (m *idleListener) Close() error {
 	m.once.Do(func() { close(m.closed) })
 	return nil

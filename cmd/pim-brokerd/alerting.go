@@ -59,8 +59,8 @@ func (o *oversight) exporter(srv *server.Server, decisions metrics.TimedCluster)
 	return broker.Exporter(o.config.Metrics, o.log)
 }
 
-// loggedFor is how long before startup an event may have happened and still be written to the journal. Older events are
-// replayed when the history is rebuilt.
+// loggedFor limits which events from before startup are written to the journal: only those of the last hour. Without
+// the limit, rebuilding the index of the audit log would log all old events again.
 const loggedFor statement.Seconds = 3600
 
 // tell counts an event or alert, and queues it for the journal. Reports that belong to no grant are left out: ten

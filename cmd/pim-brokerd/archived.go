@@ -28,7 +28,8 @@ type readers struct {
 // Needs returns an error if a notification destination or SIEM export still needs any of the first size events.
 func (r readers) Needs(size uint64) error { return r.notifier.Needs(size) }
 
-// Release makes the audit log publisher and the history store everything that they derive from the first size events.
+// Release prepares for dropping the first size events. The audit log's publisher and its index (the history) save to
+// disk everything that they have computed from those events.
 func (r readers) Release(ctx context.Context, size uint64) error {
 	if err := r.publisher.Release(ctx, size); err != nil {
 		return err
@@ -36,7 +37,7 @@ func (r readers) Release(ctx context.Context, size uint64) error {
 	return r.history.Release(ctx, size)
 }
 
-// Bytes is the size of the history's file, which Release writes again.
+// Bytes estimates how much Release will write. That is the size of the history file, which Release rewrites.
 func (r readers) Bytes() int64 {
 	info, err := os.Stat(r.history.File)
 	if err != nil {
@@ -75,7 +76,8 @@ func (m *member) othersTiles(path string) iter.Seq[[]byte] {
 	}
 }
 
-// othersHistories yields what each other broker exports of its history.
+// othersHistories asks each other broker in turn for an export of its history, which includes the state of the alert
+// rules, and yields the responses.
 func (m *member) othersHistories(ctx context.Context, first uint64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for _, other := range m.others() {

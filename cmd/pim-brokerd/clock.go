@@ -6,6 +6,6 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// clock is the broker's source of the time of day. It is alone in this file because the tests of the simulated company
-// build a broker with another file in its place.
+// clock returns the current time for the whole broker. It has its own file, so that the tests that simulate a company
+// can replace the file at build time and control the time.
 func clock() statement.Time { return statement.TimeOf(time.Now()) }

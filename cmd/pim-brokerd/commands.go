@@ -112,9 +112,8 @@ func commandLine() program.CommandLine {
 	}
 }
 
-// commandsOn returns commandLine with the commands disabled that do not work on the given operating system. Outside
-// Linux, a broker could neither reserve disk space nor notice a lost host in time, so only the trial and the checks
-// work there.
+// commandsOn returns the command line for the given operating system. On systems other than Linux, only dev, preflight
+// and check-config work. A real broker could not reserve disk space there, or notice a lost host in time.
 func commandsOn(system string) program.CommandLine {
 	line := commandLine()
 	if system == "linux" {

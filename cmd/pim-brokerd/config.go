@@ -39,7 +39,7 @@ const (
 // config is /etc/pim-ssh/broker.yaml; broker.yaml(5) describes it. The file is optional, and so
 // is everything in it.
 type config struct {
-	Name   statement.BrokerName `yaml:"name"`   // the broker's name in the policy; default: what init wrote
+	Name   statement.BrokerName `yaml:"name"`   // the broker's name in the policy; default: the name saved by init
 	Listen string               `yaml:"listen"` // host:port
 	Dir    string               `yaml:"dir"`
 	CA     string               `yaml:"ca"`  // a private key file, or agent:SOCKET#SHA256:…; default: what init made
@@ -84,8 +84,8 @@ func readConfig(named string) (config, error) {
 	return c.withName()
 }
 
-// keyPlaces returns settings with the key locations of the broker in dir. It uses the settings file at path only if
-// that exists and refers to the same directory.
+// keyPlaces returns a config that says where the keys of the broker in dir are. It uses the settings file at path if
+// that file exists and is for the same data directory. Otherwise it uses the default locations.
 func keyPlaces(dir, path string) (config, error) {
 	c, err := readFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

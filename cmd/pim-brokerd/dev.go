@@ -49,8 +49,8 @@ const devPolicySeconds = 90 * 24 * 3600
 // devPeople are the users in dev.yaml. Each gets a key in DIR/keys.
 var devPeople = []statement.Person{"alice", "erin", "bob", "carol", "gwen", "dave", "frank", "mallory"}
 
-// devCommand runs a whole deployment of one broker. Scripts rely on what it does without the tour: the deployment has
-// no requests or reports, and stdout gets the lines of DIR/ready.
+// devCommand runs a throwaway deployment with a single broker. Scripts run it without the guided tour, and rely on two
+// things: the deployment starts with no requests or reports, and the contents of DIR/ready are printed to stdout.
 func devCommand(flags *flag.FlagSet) program.Action {
 	dir := flags.String("dir", "", "keep the trial in `DIR` (default: a temporary directory that is removed on exit)")
 	listen := flags.String("listen", "127.0.0.1:0", "listen on `HOST:PORT`; port 0 picks a free port")
@@ -203,7 +203,8 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 	return statement.SignPayload(statement.KindPolicy, payload, d.dave)
 }
 
-// start starts the hosts once the broker answers, and prints the tour or where everything is.
+// start starts the simulated hosts once the broker is ready. It then prints the guided tour or, without a tour, the
+// broker's address and the paths of the policy and keys.
 func (d *deployment) start(ctx context.Context) error {
 	os.Unsetenv("PIM_SSH_PROXY") // this broker is on loopback, where a company's proxy cannot reach it
 	for name := range devHosts {

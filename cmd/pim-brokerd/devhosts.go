@@ -21,8 +21,8 @@ import (
 	"pim-ssh/certs/signer"
 )
 
-// devHosts are the trial's hosts, with their tiers. Their identity keys are in DIR/hosts. Without the tour they never
-// connect, so that a test can be one of them.
+// devHosts maps the trial's hosts to their tier labels. Their identity keys are in DIR/hosts. They are simulated only
+// during the guided tour, so that otherwise a test can connect as one of them.
 var devHosts = map[statement.HostName]string{"db1": "db", "web1": "web"}
 
 // devHostVersion is the agent version that simulated hosts report.

@@ -19,7 +19,7 @@ import (
 // Limits is "recordings" in broker.yaml. A zero field means its default.
 type Limits struct {
 	Quota     Size `yaml:"quota"`      // total for all recordings; default: half of the file system
-	HostShare Size `yaml:"host_share"` // one host's burst and daily allowance; default: 1 GiB
+	HostShare Size `yaml:"host_share"` // how much one host may upload per day, or at once; default: 1 GiB
 	LeaveFree Size `yaml:"leave_free"` // space kept free for Raft; default: a tenth of the disk, at most 2 GiB
 }
 

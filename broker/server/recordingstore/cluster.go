@@ -29,7 +29,7 @@ type Cluster struct {
 	behind map[statement.BrokerName]int64
 }
 
-// peerTimeout is how long another broker may take while a caller waits.
+// peerTimeout limits each call to another broker that is made while a client is waiting for our response.
 const peerTimeout = 2500 * time.Millisecond
 
 // Put stores a chunk on this broker and on one other, if there is one. The remaining brokers copy it later, in Repair.
@@ -140,8 +140,8 @@ type list[T any] struct {
 	more  bool
 }
 
-// merge returns the sorted union of lists. It stops at the earliest end of an incomplete list, since items may be
-// missing after that.
+// merge returns the sorted union of lists. If a list was truncated, the result is also cut off after that list's last
+// item, because later items could be missing from the union.
 func merge[T any](lists []list[T], compare func(a, b T) int) (all list[T]) {
 	for _, l := range lists {
 		all.items = append(all.items, l.items...)

@@ -18,9 +18,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// keepInForce returns the retention period that currently applies. A shorter period takes effect only after this broker
-// has known it for policy.ShorterKeepDelay, even if the broker is new or was restored to an earlier policy. That state
-// is stored in keep.json.
+// keepInForce returns the retention period that currently applies. When the policy shortens the period, this broker
+// waits policy.ShorterKeepDelay, counted from when it first saw the change. It waits even if it is a new broker, or was
+// restored to an earlier policy. The current period and the pending change are stored in keep.json.
 func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed statement.Time) (statement.Seconds, error) {
 	path := filepath.Join(s.config.Dir, "keep.json")
 	var stored policy.Retention
@@ -28,7 +28,8 @@ func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed state
 		s.noteDamage(path)
 		stored = policy.Retention{Keep: policy.MaxKeep}
 	}
-	// Use the brokers' agreed time, because this broker's clock may be behind.
+	// Start the delay at the time that most brokers agree on. This broker's clock may be behind, which would shorten
+	// the delay.
 	is := cmp.Or(stored, policy.Retention{Keep: longest}).Follow(wanted, agreed)
 	if is == stored {
 		return is.At(now), nil

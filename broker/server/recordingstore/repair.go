@@ -27,7 +27,9 @@ const (
 type copied map[statement.BrokerName]progress
 
 type progress struct {
-	Rechecked statement.Time `json:"rechecked"` // the day of the last check for journals that are due for rereading
+	// Rechecked is the day on which this broker last looked for journals to copy again from the start. Each journal is
+	// due for that every recheckDays.
+	Rechecked statement.Time `json:"rechecked"`
 	Offsets   api.Journals   `json:"offsets"`
 }
 

@@ -43,7 +43,7 @@ func NewPasskey(name, origin string) Passkey {
 // PublicKey returns the public half.
 func (k Passkey) PublicKey() ssh.PublicKey { return securityECDSA(k.private, k.party).public }
 
-// Key returns the public half as a policy lists it.
+// Key returns the public key, in the text form that a policy uses.
 func (k Passkey) Key() statement.Key {
 	return statement.Key(ssh.KeyAlgoSKECDSA256 + " " + base64.StdEncoding.EncodeToString(k.PublicKey().Marshal()))
 }

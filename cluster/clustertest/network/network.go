@@ -277,7 +277,7 @@ func (w *Network) closeThose(which func(*Endpoint) bool) {
 	}
 }
 
-// chunk is one write on its way.
+// chunk is the data of one Write call, while it is in transit.
 type chunk struct {
 	due   time.Time
 	bytes []byte
@@ -300,7 +300,7 @@ func newStream(from, to statement.BrokerName) *stream {
 	return &stream{Link: Link{from, to}, moved: make(chan struct{})}
 }
 
-// change calls with under the lock, and wakes any blocked reader or writer.
+// change runs the callback under the stream's lock, and then wakes any blocked reader or writer.
 func (s *stream) change(with func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -403,7 +403,7 @@ func waitForChange(before time.Time, wait time.Duration, moved, changed chan str
 	return nil
 }
 
-// Write sends p on its way.
+// Write queues p for delivery to the other side after the link's delay.
 func (s *Endpoint) Write(p []byte) (int, error) {
 	d, broken := s.network.DrawDelay(s.out.From, s.out.To)
 	if broken {

@@ -117,9 +117,9 @@ func (d *Disk) Forecast() (f Forecast, known bool) {
 	return Forecast{free, growth(d.samples, now)}, true
 }
 
-// growth returns the bytes per day by which usage grows: the last day's growth, or the mean of the days on which usage
-// grew, whichever is greater. A sudden surge therefore shows within the day, and dropping archived events does not hide
-// the trend. Less than a day counts as a whole day.
+// growth estimates how fast disk usage grows, in bytes per day. It takes the greater of two figures. One is the growth
+// during the last day, which shows a sudden surge quickly. The other is the mean over the days on which usage grew, so
+// that dropping archived events does not hide the trend. Growth over less than a day is not extrapolated.
 func growth(samples []sample, now sample) uint64 {
 	var last, sum, days uint64
 	for end := now; end.At > samples[0].At; {

@@ -2,17 +2,19 @@ package exporter
 
 import "sync"
 
-// maxLabelValues is well above the number of distinct finding IDs.
+// maxLabelValues limits the distinct values of one metric label. It leaves ample room for all the finding IDs that
+// hosts can report.
 const maxLabelValues = 256
 
-// LabelValues bounds a label whose values come from other machines: each new value is a series that Prometheus keeps.
-// The zero value is ready to use.
+// LabelValues limits the number of distinct values of a metric label, when other machines supply those values.
+// Prometheus stores a separate time series for each value. The zero value is ready to use.
 type LabelValues struct {
 	mu   sync.Mutex
 	seen map[string]bool
 }
 
-// Of returns the value itself, or "other" for a new one when there are too many.
+// Of returns the label value to export. That is value itself, unless it is new and maxLabelValues has been reached, in
+// which case it is "other".
 func (l *LabelValues) Of(value string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -28,7 +28,7 @@ func (s Scrape) Flag(name, help string, is bool, label ...string) {
 // Func is a collector that reads its values at each scrape.
 type Func func(Scrape)
 
-// Describe announces nothing, which makes it an unchecked collector.
+// Describe sends no descriptors. Prometheus then treats the collector as "unchecked", and lets it emit any metrics.
 func (Func) Describe(chan<- *prometheus.Desc) {}
 
 // Collect calls the function.

@@ -32,8 +32,8 @@ var (
 	offer      = regexp.MustCompile(`(^|\n +|[:;|] +|\b(run|runs|then) )(sudo )?$`)
 )
 
-// sentenceWords end a command, because the sentence around it continues. If a test takes a new sentence for a command,
-// add its word here or to nouns.
+// sentenceWords are English words that show where a command ends and the surrounding sentence continues. If a test
+// mistakes part of a new sentence for a command, add the offending word here or to the nouns list.
 var sentenceWords = strings.Fields(`
 	adds again and answered as at before by can cannot closed configured could creates did does first for from
 	generated has have here if in instead is lists made may on once or printed prints requires restarts runs says shows
@@ -62,7 +62,8 @@ func In(text, name string) (hints []Hint) {
 	return hints
 }
 
-// commandWords returns the words that a text starts with, and whether a sentence continues after them.
+// commandWords splits off the command-line arguments at the start of text. It also reports whether they are followed by
+// more of an English sentence.
 func commandWords(text string) (words []string, continues bool) {
 	for {
 		match := shellWord.FindStringSubmatch(text)
@@ -103,7 +104,8 @@ func CheckDaemon(t *testing.T, daemon program.CommandLine) {
 	}
 }
 
-// asInHelp returns a daemon that has only the commands and flags that its help shows. They do nothing.
+// asInHelp returns a copy of a daemon's command line with only the commands and flags that its help shows. The commands
+// are parsed as usual, but do nothing.
 func asInHelp(daemon program.CommandLine, countsArgs bool) program.CommandLine {
 	shown := program.CommandLine{Name: daemon.Name}
 	for _, c := range daemon.Commands {

@@ -17,18 +17,19 @@ import (
 
 var folders = []string{"broker", "cluster", "cmd", "pam", "packaging/monitoring", "packaging/examples"}
 
-// frozen are the files with texts that released rules write into the audit log, or that users' scenarios quote.
+// frozen lists files that are not searched, because their messages can no longer change. Released rules versions write
+// them to the audit log, or users quote them in their policy tests.
 var frozen = []string{"broker/fsm/rules4.go", "broker/policy/simulate/formertexts.go"}
 
-// notHints has, for each file, the commands that are not advice to a user.
+// notHints lists, by file, strings that look like suggested commands but are not, and so are not checked.
 var notHints = map[string][]string{
-	// parts of a hint, or names that a sentence mentions
+	// These are only fragments of a suggested command, or command names mentioned in a sentence.
 	"broker/invite/line.go":        {"init", "host add", "user add", "join"},
 	"cmd/pim-ssh/alerts/alerts.go": {"show", "audit show"},
 	"cmd/pim-ssh/block/saved.go":   {"block"},
 	"cmd/pim-ssh/renew.go":         {"access renew"},
 	"cmd/pim-ssh/requests/end.go":  {"request"},
-	// seeds of keys, and comments in generated files
+	// These are strings from which keys are derived, and comments in generated files.
 	"broker/policy/simulate/keys.go":     {"policy test"},
 	"broker/policy/simulate/provider.go": {"policy test"},
 	"cmd/pim-ssh/firstrun/policy.yaml":   {"access policy"},
@@ -78,7 +79,7 @@ var (
 	cJoint  = regexp.MustCompile(`^"|"\s*"|"\s*$`)
 )
 
-// eachText visits the strings of a program, or the lines of a text file.
+// eachText calls visit for each string literal in a Go or C file, or for each line of a text file.
 func eachText(file, source string, visit func(line int, text string)) error {
 	switch path.Ext(file) {
 	case ".go":

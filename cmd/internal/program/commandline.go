@@ -194,8 +194,9 @@ func (c Command) run(ctx context.Context, args []string) error {
 	return action(ctx, args)
 }
 
-// parseFlags sets the flags and returns the other arguments. It accepts the syntax of flag.FlagSet.Parse, which it
-// replaces because that stops at the first argument and does not say in its error which flag it did not know.
+// parseFlags sets the flags and returns the positional arguments. It accepts the same syntax as flag.FlagSet.Parse. We
+// cannot use Parse itself, because it stops at the first positional argument, and does not return the name of an
+// unknown flag.
 func parseFlags(set *flag.FlagSet, args []string) (rest []string, err error) {
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
