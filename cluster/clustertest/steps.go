@@ -260,11 +260,9 @@ func (c *Cluster) Decide(proof statement.Proof) {
 	}
 }
 
-// ListInPolicy publishes a policy revision that lists the named broker.
+// ListInPolicy logs one filler event, and then publishes a policy revision that lists the named broker.
 func (c *Cluster) ListInPolicy(name statement.BrokerName) {
 	c.Deployment.T.Helper()
-	// Log some other event first. If the log held only policy revisions so far, the new broker would be taken for a
-	// founding member of the cluster.
 	c.FileAnywhere()
 	proof := c.listingPolicy(name)
 	c.Decide(proof)
