@@ -11,8 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BlockOrder orders the blocks and unblocks of one key. The policy revision is compared before the time, because a
-// signer can choose any time, but a former operator cannot name a revision after the one that removed them.
+// BlockOrder decides which of a key's blocks and unblocks is the newest. It compares the policy revision first, and
+// then the time. A signer can write any time into a message, but a former operator's message is invalid if it names a
+// revision from after their removal.
 type BlockOrder struct {
 	Revision uint64
 	Created  statement.Time
@@ -86,9 +87,11 @@ func CheckMayLift(doc *policy.Document, b statement.Block) error {
 	return nil
 }
 
-// checkBlockSigner accepts a signer who is allowed to block under the revision that the block names or any later one,
-// because the brokers checked it against their newest revision. A blocker can choose both the revision and the user's
-// name, so for a blocker the key's current owner is checked too.
+// checkBlockSigner checks that the signer of a block was allowed to block. It tries the revision that the block names
+// and every later one, because any of them may have been in force when brokers accepted the block.
+//
+// A blocker must not block stewards or custodians, but could evade that rule by naming an old revision or a key's
+// former owner. So for a blocker, the key's current owner is checked too.
 func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key statement.Key) (first error) {
 	named := min(b.Policy.Revision, c.Ref().Revision)
 	for doc := range c.Versions(named, policy.TopicAdmins, policy.TopicBreakglass, policy.TopicUser(b.Person), policy.TopicUser(b.Of)) {
@@ -105,8 +108,8 @@ func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key
 	return cmp.Or(first, policy.ErrGap)
 }
 
-// checkHeldOnce refuses an unblockable key, or one that never belonged to the user. Past ownership is enough, because
-// the key may have moved to another user name since the block.
+// checkHeldOnce checks that the key belongs or once belonged to the user, and is not a custodian's or a CA's key. Past
+// ownership is enough, because the policy may have moved the key to another user name since it was blocked.
 func checkHeldOnce(c policy.Chain, of statement.Person, key statement.Key) error {
 	if slices.Contains(Unblockable(c.Current()), key) {
 		return Refuse(Denied, "block-custodian", key.Fingerprint())

@@ -6,8 +6,8 @@ package addrlimit
 
 import "net/netip"
 
-// NetworkFactor is the limit of a /64 as a multiple of one address's limit. It is large enough for all of a broker's
-// streams to come from one /64.
+// NetworkFactor is how many times the limit of one address a whole IPv6 /64 may use. It is large enough that all the
+// hosts connected to a broker can be in one /64.
 const NetworkFactor = 10
 
 // Share is the limit for all callers within a prefix.
@@ -28,8 +28,9 @@ func Network(address netip.Addr) (netip.Prefix, bool) {
 	return network, network.IsValid()
 }
 
-// Shares returns every limit that applies to a caller, starting with that of its own address. A /64 always leaves an
-// eighth of the total to others. For a rate, which has no total, pass math.MaxInt.
+// Shares returns the limits that apply to a caller: first the limit for its address and then, for IPv6, the limit for
+// its /64. A /64 gets at most seven eighths of the total, so that other callers always have room. When limiting a rate,
+// there is no total, so pass math.MaxInt.
 func Shares(address netip.Addr, perAddress, total int) []Share {
 	address = address.Unmap()
 	shares := []Share{{netip.PrefixFrom(address, address.BitLen()), perAddress}}

@@ -36,8 +36,8 @@ type Alert struct {
 // IsOpen reports whether someone still has to acknowledge the alert.
 func (a Alert) IsOpen() bool { return a.AcknowledgedBy == "" && !a.Routine }
 
-// Listed returns the alert as clients get it, with AlsoOn as part of its text. Notifications leave those hosts out,
-// because a message that is sent again must be the same.
+// Listed returns the alert as it is shown to clients, with the hosts in AlsoOn appended to its text. Notifications do
+// not use this form, because AlsoOn grows over time and a resent notification must not change.
 func (a Alert) Listed() Alert {
 	if a.AlsoOn != "" {
 		a.Text = a.Text + "; also on " + a.AlsoOn
@@ -62,9 +62,9 @@ func (a Alert) Involves(person statement.Person) bool {
 	return a.Person == person || slices.Contains(a.Actors, person)
 }
 
-// NeedsOther reports whether another operator or auditor must acknowledge the alert instead of this user. That is so if
-// the user is involved in the alert, and another such admin exists who is not in Actors. An admin whom the user blocked
-// or approved still counts.
+// NeedsOther reports whether the user must leave the alert for another operator or auditor to acknowledge. A user may
+// not acknowledge an alert that involves them, unless all other operators and auditors also helped to cause it (see
+// Actors). An admin who was only the target of the user's action, such as a block or an approval, did not cause it.
 func (a Alert) NeedsOther(doc *policy.Document, person statement.Person) bool {
 	involved := append([]statement.Person{person}, a.Actors...)
 	return a.Involves(person) && doc.HasOtherAdmin(involved, statement.Operator, statement.Auditor)
@@ -160,8 +160,8 @@ func (d *Detector) dropAlerts() {
 	}
 }
 
-// flood is the number of alerts from one source at which dropAlerts thins them out. In a full list, some rule always
-// has that many.
+// flood is how many alerts one source must have before dropAlerts drops the older half of them. It is low enough that,
+// once MaxAlerts is reached, at least one rule has that many alerts.
 const flood = 500
 
 // occurred counts one occurrence for the alert's user and host, and raises the alert if today's count has reached the

@@ -19,7 +19,7 @@ func (d *Detector) Recall(e event.Event) summary.Event {
 	return d.Observe(e)
 }
 
-// Standing describes the brokers' state after the last archived event.
+// Standing is the input to Detector.Restart. It describes the brokers' state just after the last archived event.
 type Standing struct {
 	Events   uint64
 	Rules    int

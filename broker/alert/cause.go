@@ -23,8 +23,8 @@ type cause struct {
 // day, because hosts scan at different times.
 func identical(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what)} }
 
-// coinciding returns a cause that groups reports only because they are close in time, such as after a power cut. Each
-// report must come from a different host. The constant coincidence limits the time between two reports.
+// coinciding returns a cause that merges reports from different hosts into one alert because they arrive at about the
+// same time, such as after a power cut. The reports may be at most ten minutes apart (see coincidence).
 func coinciding(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what), byTime: true} }
 
 const (

@@ -27,8 +27,10 @@ type Detector struct {
 	LastRestore statement.Time `json:",omitzero"`
 	Rules       int            `json:",omitzero"` // the current rules version; may be 0 for versions before 7
 	Term        term           `json:",omitzero"`
-	Contested   bool           `json:",omitzero"` // custodians or a fork have contested the policy in force
-	Waiting     statement.Hash `json:",omitzero"` // hash of the last delayed revision; set since rules version 9
+	// Since the current revision was adopted, the policy has forked or custodians have announced a revision of their
+	// own.
+	Contested bool           `json:",omitzero"`
+	Waiting   statement.Hash `json:",omitzero"` // hash of the last delayed revision; set since rules version 9
 
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // alerts whose on_alert action is still to be carried out
@@ -51,8 +53,9 @@ type Detector struct {
 
 	doc        *policy.Document
 	difference DifferenceFunc
-	routine    policy.AlertRule                // for the current event, this rule's alert needs no acknowledgement
-	keyClaims  map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
+	// If the current event raises an alert of this rule, nobody has to acknowledge that alert; see observeRoutine.
+	routine   policy.AlertRule
+	keyClaims map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
 }
 
 // DifferenceFunc is the type of policyfile.DifferenceForAlert, which describes the changes between two policies. It is
@@ -77,9 +80,9 @@ func (d *Detector) Resume(difference DifferenceFunc) (err error) {
 // Document returns the policy in force.
 func (d *Detector) Document() *policy.Document { return d.doc }
 
-// isQuiet reports whether the rules version is at least 7, from which routine use raises no alerts. Before that, the
-// cluster may have brokers of 0.3.0, and all brokers must raise the same alerts so that an acknowledgement closes the
-// same one everywhere.
+// isQuiet reports whether routine use should raise no alerts, which is so from rules version 7 on. Under older
+// versions, the cluster may include brokers that run 0.3.0, which do raise those alerts. All brokers must raise the
+// same alerts, or an acknowledgement would close a different alert on each.
 func (d *Detector) isQuiet() bool { return d.Rules >= feature.QuietAlerts }
 
 // Position returns the Detector's current position as an alert id. Every future alert has a greater id.

@@ -10,12 +10,12 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// drillText is the text of the one alert that a drill raises, at its first break-glass session. That alert is at most a
-// warning, but the sessions still need a review.
+// drillText is the text of the alert for a drill, which is an announced test of break-glass access. A drill raises only
+// this alert, at its first session. The alert is at most a warning, but the sessions still need a review.
 //
-// A session is a drill only if an operator or auditor announced it. The host and the custodians cannot declare one,
-// because a thief would have the same keys. Nobody who took part can acknowledge the alert, and a session that does not
-// end like a drill raises the alert for a real break-glass session.
+// Only an operator or auditor can announce a drill. If the host or the custodians could, a thief with their keys could
+// disguise a real login as a drill. Nobody who took part can acknowledge the alert. A session that does not end like a
+// drill raises the alert for a real break-glass session (see findFalseDrills).
 const drillText = drillPrefix + "%s: custodians logged in to %s by break-glass: %s; the drill's other " +
 	"sessions raise no alert, and are reviewed together as %s"
 
@@ -76,8 +76,8 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 
 	first := e.Index
 	for _, index := range sortedKeys(d.Drills) {
-		// Announcing the same host again starts a new series, with a new alert. Otherwise repeated announcements could
-		// keep a host open without further alerts.
+		// Add the host to a running drill by the same user and custodians, unless that drill already includes the host.
+		// A repeat starts a new drill with a new alert, so that repeated announcements cannot hide continued access.
 		if s := d.Drills[index]; s.By == e.Person && slices.Equal(s.Custodians, body.Custodians) && h.Drill.Series < index {
 			first = index
 		}

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Hosts check their own break-glass setup. A drill shows that the custodians still have their keys and can use them,
-// so a few hosts are enough, whatever the size of the fleet.
+// Break-glass must be tested on drillSample hosts in every drillInterval. A few hosts are enough for any fleet, because
+// each host checks its own break-glass setup. A drill only has to show that the custodians can still use their keys.
 const (
 	drillSample   = 3
 	drillInterval = 90 * statement.Day

@@ -83,7 +83,8 @@ func (d *Detector) updateEligibility() {
 	}
 }
 
-// roundStart returns when the present round of a role's review opened.
+// roundStart returns when the current round of a role's eligibility review began. A new round begins at a fixed
+// interval.
 func (d *Detector) roundStart(name statement.RoleName, now statement.Time) statement.Time {
 	every := d.doc.Roles[name].Review.Every
 	first := d.Roles[name].FirstRound
@@ -131,7 +132,8 @@ func (d *Detector) SSOUsers(name statement.RoleName, now statement.Time) (all []
 	return all
 }
 
-// isUnderReview reports whether an SSO user's last grant was in the present round of a role's review, or in the one before.
+// isUnderReview reports whether an SSO user has used a role recently enough to appear in its eligibility review. Their
+// last grant must be from the current review round or the previous one.
 func (d *Detector) isUnderReview(name statement.RoleName, use *use) bool {
 	review := d.doc.Roles[name].Review
 	return d.Rules >= feature.ReviewAwareAlerts && review != nil && use.Last >= d.roundStart(name, d.Now).Add(-review.Every)

@@ -54,8 +54,8 @@ func (d *Detector) checkExpiry() {
 	d.replaceReminder(raised)
 }
 
-// withdrawExpiry closes expiry alerts that were raised while a clock was ahead, so that the real expiry raises them
-// again.
+// withdrawExpiry closes the policy_expiry alerts that are dated in the future, which a wrong clock has caused. It also
+// forgets that they were raised, so that they are raised again when the policy really expires.
 func (d *Detector) withdrawExpiry(now statement.Time) {
 	for i, a := range d.Alerts {
 		if d.Rules >= feature.RoutineAlerts && a.Rule == policy.PolicyExpiry && a.At > now {

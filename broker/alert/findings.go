@@ -48,7 +48,8 @@ func (d *Detector) hasOwnRule(item string) bool {
 	case "breakglass_drill": // hosts up to 0.5.0 report their own drill deadline; DrillStatus now tracks drills for all hosts
 		return d.Rules >= feature.LessAlertNoise
 	case "policy_expired":
-		// If the policy is not about to expire, the host has missed a renewal, and that needs an alert.
+		// The policy_expiry rule covers this finding only if the current policy has expired or is about to. Otherwise
+		// the host has missed a renewal, which needs an alert of its own.
 		return d.Now.Add(coincidence) >= d.doc.Expires
 	}
 	return false

@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// observeHostKeys raises an alert when a host claims another host's SSH host key and either of them is in a pool. ssh
-// could then connect to the wrong machine, so clients may ignore the pool host.
+// observeHostKeys raises an alert when two hosts claim the same SSH host key, and at least one of them is in a pool.
+// With a shared key, ssh could connect to the wrong machine. To prevent that, clients may ignore the pool host.
 func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key) {
 	h := getOrAdd(d.Hosts, name)
 	var all, added []uint64

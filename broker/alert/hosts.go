@@ -64,9 +64,9 @@ func (d *Detector) observeRestore(at statement.Time) {
 	}
 }
 
-// mayBeForgotten reports whether an enrolling machine may have sent reports that the brokers no longer know about. That
-// is possible if it was admitted before the last restore, or has been away from its pool for longer than brokers
-// remember.
+// mayBeForgotten reports whether the brokers may have forgotten the earlier reports of a machine that is enrolling. A
+// gap in its report numbers is then expected. That happens if the machine got its first token before the last restore,
+// or if it has been away from its pool for longer than brokers remember.
 func (d *Detector) mayBeForgotten(token statement.HostToken) bool {
 	return token.AdmittedAt() < d.LastRestore || (token.Pool != "" && d.Now.Sub(token.AdmittedAt()) > statement.MaxPoolToken)
 }
@@ -119,9 +119,9 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	}
 }
 
-// observeGap raises the alert for a host that skipped report numbers after the given time. The size of the gap is not
-// the number of lost reports: a host skips one number for many dropped reports, and many numbers when it does not know
-// what it lost.
+// observeGap raises an alert for a gap in a host's report numbers, which means that reports after the given time are
+// lost. The size of the gap does not say how many. A host may skip a single number for many dropped reports, and it
+// skips many numbers when it does not know how much it lost.
 func (d *Detector) observeGap(e *event.HostReported, since statement.Time) {
 	about := Alert{Host: e.Host, Next: fmt.Sprintf("look for logins and sudo commands that the audit log lacks; on the "+
 		"host: journalctl -u pim-hostd --since '%s'", since.Std().Format(time.DateTime+" MST"))}
@@ -146,8 +146,9 @@ func (d *Detector) observeRemoval(e *event.HostRemoved) {
 	delete(d.Hosts, e.Host)
 }
 
-// checkClock raises an alert if a host's clock is wrong. A report dated in the future shows that the clock is ahead. An
-// old date may only mean that the report is late, so a slow clock is detected only from the host's own finding.
+// checkClock raises an alert if a host's clock is wrong. A fast clock shows as a report that is dated in the future. A
+// slow clock cannot be detected from the date, because the report may just have been delayed. It is detected only when
+// the host itself reports the clock difference.
 func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 	skew := max(0, report.Created.Sub(d.Now))
 	if said, found := report.ClockSkew(); found {

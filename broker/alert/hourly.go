@@ -17,7 +17,7 @@ const (
 	day  = 24 * hour
 
 	requestLife = 7 * day   // how long an ended request is kept; hosts report late, and notification receivers may be down for days
-	longestGap  = 400 * day // after a gap between events, hourly checks are made up for at most this far back
+	longestGap  = 400 * day // Advance catches up on missed hourly checks, but goes back no further than this.
 )
 
 // Advance runs the time-based rules for each full hour up to the given time. Events observed afterwards must not be

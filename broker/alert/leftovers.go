@@ -15,9 +15,12 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// observeResidue raises the alert for changes left behind after a grant. The alert names the grant's holder only if the
-// host says that they, and no other user, may have made the changes. Otherwise it is about the host. If the role has an
-// on_alert action, other users' grants are ignored, because an accomplice's grant could otherwise shield the holder.
+// observeResidue raises the alert for changes that were left behind on a host after a grant. The alert names the
+// grant's holder only if, according to the host, no other user could have made the changes and the holder could.
+// Otherwise the alert names only the host.
+//
+// If the role has an on_alert action, the holder is named even if other users had grants too. Otherwise the holder
+// could escape that action by having an accomplice open a grant at the same time.
 func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summary.Event, report statement.Report) {
 	residue := report.LeftBehind()
 	if row.Request != "" {
@@ -106,8 +109,9 @@ func describeResidue(residue statement.Residue) string {
 	return residue.Summary()
 }
 
-// possibleAuthors returns the grants under which a change on a host may have been made. Grants that give root come
-// first. Before rules version 9 it returns nothing.
+// possibleAuthors returns the grants whose holders may have made a change on a host, with the grants that give root
+// first. The candidates are the reported grant (own) and the other grants that the host named (beside). Before rules
+// version 9 it returns nothing.
 func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, beside []string) []*Request {
 	ids := []broker.RequestID{own}
 	for _, grant := range beside {
@@ -129,9 +133,11 @@ func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, 
 
 func (d *Detector) givesRoot(r *Request) bool { return lint.GivesRoot(d.doc.Roles[r.Role]) }
 
-// subjectsOfChanges returns a subject for each change, in order to recognise repeats: a host reports a change once for
-// each grant that was open. A finding does not show a file's contents, so the same finding counts as a new change if
-// its most likely authors are different grants.
+// subjectsOfChanges returns a key for each change, by which repeated reports of that change are recognised. Repeats
+// occur because a host reports a change once for each grant that was open.
+//
+// A finding does not show a file's contents, so two edits of one file look the same. To tell them apart, the key
+// includes the grants that most likely made the change.
 func (d *Detector) subjectsOfChanges(host statement.HostName, findings []statement.Finding, authors []*Request) (changes []subject) {
 	var likely []uint64
 	for _, author := range authors {
@@ -145,7 +151,8 @@ func (d *Detector) subjectsOfChanges(host statement.HostName, findings []stateme
 	return changes
 }
 
-// firstSeen matches the end of a finding that differs from grant to grant.
+// firstSeen matches the suffix of a finding that says when the host first saw the change. That time differs from grant
+// to grant, so it is removed before findings are compared.
 var firstSeen = text.LazyRegexp(` \(by \S+, perhaps before the window\)$`)
 
 // concernsAccess matches findings about files or packages that take part in access control.
@@ -154,7 +161,7 @@ var concernsAccess = text.LazyRegexp(`pim-|ssh|sudo|PAM|polkit`)
 // isOrdinaryChange reports whether a role's expect_changes covers a finding.
 func isOrdinaryChange(f statement.Finding) bool {
 	switch f.Kind {
-	// A change to an existing account or group may affect root or the sudo group.
+	// Modifying an existing account or group is never ordinary, because it could be root or the sudo group.
 	case "account", "password", "group", "group password":
 		return f.Change != statement.ChangeChanged
 	case "cron", "at", "package", "unit", "shell start", "root's hook", "kernel", "program":

@@ -10,9 +10,11 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// observeAnchor raises an alert when a host reports a recording that has no chunks, or a gap that is new today. Gaps
-// often come in large numbers, so a grant gets no second alert within a day while its first alert is open. Gaps outside
-// known grants are limited in the same way for each host.
+// observeAnchor raises an alert when a host reports that it could not record a session, or that a recording has a gap
+// not yet seen today.
+//
+// Gaps often come in large numbers, so a grant gets no second alert within a day while its first alert is open. If the
+// grant is unknown, that limit applies to the host instead.
 func (d *Detector) observeAnchor(report statement.Report, about Alert, row summary.Event) {
 	anchor := *cmp.Or(report.Anchor, &statement.Anchor{Pieces: 1})
 	gaps := int(anchor.Gaps)

@@ -78,8 +78,8 @@ func (a *Alert) addActors(users ...statement.Person) {
 	}
 }
 
-// trackBrokers links a revision's alert to the brokers that the revision adds or removes. When an operator then makes
-// the same change to the cluster, that counts as a repeat of this alert.
+// trackBrokers notes that the alert about a revision also covers the brokers that the revision adds or removes. When an
+// operator later adds or removes such a broker in the cluster, the resulting alert is treated as a repeat.
 func (d *Detector) trackBrokers(revision *Alert, next *policy.Document) {
 	if revision == nil {
 		return

@@ -22,18 +22,20 @@ type Request struct {
 	Role    statement.RoleName
 	Network string `json:",omitzero"`
 	// The user has never had the role before; set even if the first_use rule is off.
-	First       bool                 `json:",omitzero"`
-	UnusualHour bool                 `json:",omitzero"` // set even if the unusual_hour rule is off
-	HourAlert   string               `json:",omitzero"` // the text of an unusual_hour alert that waits for the on-call bot
-	Fired       []policy.AlertRule   `json:",omitempty"`
-	Approvals   int                  `json:",omitzero"` // the number of approvals, not counting the on-call bot's
-	Granted     bool                 `json:",omitzero"`
-	Ended       statement.Time       `json:",omitzero"`
-	Hosts       []statement.HostName `json:",omitempty"` // the grant's hosts; set when it opens
-	Labels      map[string]string    `json:",omitempty"` // the grant's labels; set when it opens
+	First       bool `json:",omitzero"`
+	UnusualHour bool `json:",omitzero"` // set even if the unusual_hour rule is off
+	// The text of an unusual_hour alert that is being held back. It is dropped if the on-call bot approves the request.
+	HourAlert string               `json:",omitzero"`
+	Fired     []policy.AlertRule   `json:",omitempty"`
+	Approvals int                  `json:",omitzero"` // the number of approvals, not counting the on-call bot's
+	Granted   bool                 `json:",omitzero"`
+	Ended     statement.Time       `json:",omitzero"`
+	Hosts     []statement.HostName `json:",omitempty"` // the grant's hosts; set when it opens
+	Labels    map[string]string    `json:",omitempty"` // the grant's labels; set when it opens
 }
 
-// onCallBot is the name of the approver that checks an on-call schedule. The name gives no rights.
+// onCallBot is the user name of the bot that approves the requests of users who are on call. The alert rules treat this
+// name specially, but it gives no rights.
 const onCallBot = "pim-ssh-oncall"
 
 func (d *Detector) isOnCallBot(approver statement.Person) bool {
@@ -94,8 +96,9 @@ func (d *Detector) raiseHourAlert(id broker.RequestID, r *Request) {
 	}
 }
 
-// isRoamingJob reports whether a request is from a workload identity that has no usual network, such as a CI job on
-// hosted runners. A role that acts on new networks still gets its alerts.
+// isRoamingJob reports whether a request is from a workload identity that keeps changing networks, such as a CI job on
+// hosted runners. Such a request raises no new_network alert. The result is always false if the role has an on_alert
+// action for that alert.
 func (d *Detector) isRoamingJob(r *Request, usual *baseline) bool {
 	_, isJob := d.doc.Machines[r.Person]
 	return d.isQuiet() && isJob && d.doc.Roles[r.Role].OnAlert[policy.NewNetwork] == "" &&
@@ -195,7 +198,9 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), about)
 	} else if d.doc.Alerts[rule].Severity == "" {
-		about.Severity = policy.Warning // under older rules versions, the unapproved_grant alert is on by default
+		// Default to a warning, because under older rules versions this alert is raised even if the policy does not
+		// turn it on.
+		about.Severity = policy.Warning
 	}
 
 	if g.From > d.Now {
@@ -207,9 +212,9 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		hosts, text.Duration(g.Until.Sub(g.From)))
 }
 
-// learn adds a grant to the user's baseline. An unusual hour or network is added only if another user approved the
-// request, so that a stolen key alone cannot train the baseline. It is not added if the role ends the grant on that
-// alert.
+// learn adds a grant's hour and network to the user's baseline, the record of their usual behaviour. An unusual hour or
+// network is added only if another user approved the request, so that a thief with one key cannot make it look usual.
+// It is never added if the role ends grants on the alert about it.
 func (d *Detector) learn(r *Request) {
 	usual := getOrAdd(d.People, r.Person)
 	accepted := func(rule policy.AlertRule) bool {
@@ -226,7 +231,8 @@ func (d *Detector) learn(r *Request) {
 	}
 }
 
-// quietDay is the minimum number of grants that many_activations assumes for a user's busiest day.
+// quietDay is a lower bound for the many_activations rule, which compares today's grants with the user's busiest day. A
+// busiest day with fewer grants is counted as having this many.
 const quietDay = 3
 
 func (d *Detector) countGrant(id broker.RequestID, r *Request) {
@@ -262,7 +268,7 @@ func (d *Detector) addDue(id broker.RequestID, rule policy.AlertRule) {
 	}
 }
 
-// Acted removes an alert from Due.
+// Acted notes that an alert's on_alert action has been carried out, by removing the alert from d.Due.
 func (d *Detector) Acted(on event.GrantAlert) {
 	d.Due = slices.DeleteFunc(d.Due, func(due event.GrantAlert) bool { return due == on })
 }

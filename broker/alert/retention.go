@@ -27,9 +27,11 @@ func (d *Detector) observeKeepRecordings(next *policy.Document, stewards []state
 	d.Keep = next.Recordings.Keep
 }
 
-// observeRetention raises an alert if the revision just adopted keeps events for less time, or weakens this alert so
-// that a later revision could do that unnoticed. It uses the previous revision's alert settings, so that a revision
-// cannot turn off the alert about itself.
+// observeRetention raises an alert if the revision just adopted shortens the retention of the audit log. It also raises
+// the alert if the revision weakens this alert rule, because a later revision could then shorten the retention
+// unnoticed.
+//
+// It uses the previous revision's alert settings, so that a revision cannot turn off the alert about itself.
 func (d *Detector) observeRetention(before *policy.Document, stewards []statement.Person) {
 	next := d.doc
 	d.doc = before

@@ -21,8 +21,8 @@ const (
 	joiningTime     = 7 * day // how long a new user's MFA enrolment counts as routine
 )
 
-// observeRoutine returns the rule whose alert about this event needs no acknowledgement, if any. It must be called
-// before the alert rules see the event.
+// observeRoutine decides whether an event is routine, such as a harmless policy change. If so, it returns the rule
+// whose alert then needs no acknowledgement, and otherwise "". It must be called before the alert rules see the event.
 func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 	if d.Rules < feature.RoutineAlerts {
 		return ""

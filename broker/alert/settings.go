@@ -9,8 +9,8 @@ import (
 
 const secondsPerDay = int(statement.Day)
 
-// defaults holds each rule's settings for a policy that does not set them. Package policy also knows which rules are
-// off by default, because that affects which policies are valid.
+// defaults holds each rule's default severity and threshold. Keep it in step with package policy, which has its own
+// list of the rules that are off by default, in order to validate policies.
 var defaults = map[policy.AlertRule]policy.AlertSetting{
 	policy.NewNetwork:         {Severity: policy.Warning, Threshold: 5},
 	policy.UnusualHour:        {Severity: policy.Warning, Threshold: 10},
@@ -62,8 +62,9 @@ func Setting(doc *policy.Document, rule policy.AlertRule) policy.AlertSetting {
 	return policy.AlertSetting{Severity: cmp.Or(set.Severity, usual.Severity), Threshold: cmp.Or(set.Threshold, usual.Threshold)}
 }
 
-// asksForUnapproved reports whether a policy turns unapproved_grant on. That rule was on by default up to 0.3.0, so a
-// policy may rely on it without giving it a severity.
+// asksForUnapproved reports whether a policy mentions the unapproved_grant rule, in its alert settings or in a role's
+// on_alert. That turns the rule on even without a severity, because the rule was on by default up to 0.3.0 and older
+// policies rely on that.
 func asksForUnapproved(doc *policy.Document) bool {
 	for _, role := range doc.Roles {
 		if role.OnAlert[policy.UnapprovedGrant] != "" {

@@ -77,8 +77,9 @@ func (p *Peers) Tile(ctx context.Context, from policy.Broker, path string) (data
 	return data, err
 }
 
-// History asks another broker for the history that it derived from the audit log. A broker that lacks the events before
-// the given index cannot rebuild that history itself.
+// History fetches the data that another broker has derived from the audit log, such as its alerts (see package
+// history). It is for a broker that cannot rebuild that data itself, because it no longer has the events before the
+// given index.
 func (p *Peers) History(ctx context.Context, from policy.Broker, first uint64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
 	defer cancel()

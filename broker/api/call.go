@@ -44,10 +44,12 @@ func (c *Client) sendJSON(ctx context.Context, method, path string, body, into a
 	return c.call(ctx, method, path, encoded, into)
 }
 
-// call sends a request to each broker in turn. It moves on only if a broker is unreachable, silent or unavailable, or
-// reports a clock difference; any other response is final. If none of several brokers answers, it retries them all for
-// as long as an election may take. With a single address it retries only after a stalled handshake, because either side
-// may have paused, or a load balancer may have chosen a frozen broker.
+// call sends a request to one broker after another. It moves on only if a broker is unreachable, silent or unavailable,
+// or reports a clock difference. Any other response is final.
+//
+// If no broker answers, they may be electing a leader, so call keeps retrying for electionTime. A client with only one
+// address retries only if the TLS handshake timed out. A second attempt can then succeed, because either side may just
+// have paused, or a load balancer may choose another broker.
 func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []byte, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()

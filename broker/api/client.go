@@ -51,9 +51,10 @@ type Config struct {
 	Proxy    string           // the URL of an HTTP proxy; defaults to $PIM_SSH_PROXY
 	Reader   *Reader          // signs a user's reads; if nil, only public routes can be read
 	Identity crypto.Signer    // a host's key for TLS; nil for users
-	Skip     int              // how many brokers to skip at first, because the host rejected them
-	Blocks   statement.Hash   // a host's digest of its blocked keys; see HeaderBlocks
-	Newest   statement.Hash   // the hash of a host's newest policy revision; see HeaderPolicy
+	// How far down the list of brokers to start. A host increases this to move on from a broker that it has rejected.
+	Skip   int
+	Blocks statement.Hash // a host's digest of its blocked keys; see HeaderBlocks
+	Newest statement.Hash // the hash of a host's newest policy revision; see HeaderPolicy
 
 	// Dial opens the connections that TLS runs over. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)

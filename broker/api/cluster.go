@@ -69,7 +69,8 @@ type BrokerView struct {
 	Name       statement.BrokerName `json:"name"`
 	Address    string               `json:"address"` // "" if the policy no longer lists the broker
 	Membership Membership           `json:"standing"`
-	// Disk is the disk that the broker was added with. For a founding broker, it is self-reported.
+	// Disk is the ID of the disk with which the broker was added to the cluster. The cluster's initial brokers were
+	// never added, so for them it is the ID that they report.
 	Disk      statement.Disk `json:"disk,omitzero"`
 	Founding  bool           `json:"founding"`
 	Reachable bool           `json:"reachable"`
@@ -125,8 +126,8 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	return getAs[Cluster](ctx, c, "/v1/cluster")
 }
 
-// ClusterWithLinks is like Cluster, but also fills in Reaches. Every broker dials every other, so a broken link delays
-// it by seconds.
+// ClusterWithLinks is like Cluster, but also asks which brokers can connect to each other (BrokerView.Reaches). To find
+// out, every broker dials every other, so the call takes several seconds if a link is broken.
 func (c *Client) ClusterWithLinks(ctx context.Context) (Cluster, error) {
 	answer, err := getAs[Cluster](ctx, c, "/v1/cluster?links=true")
 	if broker.KindOf(err) == broker.Invalid { // brokers before 0.5.0 refuse the parameter

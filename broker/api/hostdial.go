@@ -32,11 +32,13 @@ var (
 // A silent broker may be frozen, so the host soon moves on to the next. But it may also be far away, or be a busy
 // broker of 0.3.0. So the host waits longer for a broker that has answered before, and for the last one on its list.
 type hostDialer struct {
-	connect  dialFunc
-	config   *tls.Config
-	long     time.Duration
-	last     string                 // the address that is asked last
-	redials  bool                   // the host has only one address, so it dials again in case a load balancer picks another broker
+	connect dialFunc
+	config  *tls.Config
+	long    time.Duration
+	last    string // the address that is asked last
+	// Dial the same address again after a handshake times out. This is set if the host has only one address, which may
+	// be a load balancer that picks another broker next time.
+	redials  bool
 	answered atomic.Pointer[string] // the address of the newest handshake that succeeded
 }
 

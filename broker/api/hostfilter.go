@@ -59,13 +59,13 @@ func (f HostFilter) Within(s policy.Selector) HostFilter {
 	return f
 }
 
-// Under narrows the filter to the hosts that a grant by label covers.
+// Under narrows the filter to the hosts that a grant covers. It is for grants that select their hosts by label.
 func (f HostFilter) Under(g broker.Grant) HostFilter {
 	return f.Within(policy.Selector{Labels: g.Labels}).Within(g.Reach)
 }
 
-// Matcher returns the filter as a function. Pass it only addresses that an operator signed, which pool hosts do not
-// have.
+// Matcher returns a function that reports whether a host matches the filter. Give that function a host's addresses only
+// if an operator signed them. No operator signs a pool host's addresses, so pass none for such a host.
 func (f HostFilter) Matcher() func(name statement.HostName, addresses []string, labels map[string]string) bool {
 	names := map[statement.HostName]bool{}
 	asked := map[string]bool{}

@@ -33,8 +33,9 @@ type LogPosition struct {
 type HostSearch struct {
 	Filter HostFilter         `json:"filter"`
 	After  statement.HostName `json:"after,omitzero"` // the last host of the previous page
-	// In a large fleet, Since asks for HostMatches.Changed: the hosts that were removed or got new SSH host keys since
-	// this audit log index. If Added is set, newly enrolled hosts outside pools are included.
+	// Since is an audit log index, and is used only in a large fleet. If it is set, HostMatches.Changed lists the hosts
+	// that were removed or got new SSH host keys since that index. If Added is set too, the list also has newly
+	// enrolled hosts, except pool hosts.
 	Since uint64 `json:"since,omitzero"`
 	Added bool   `json:"added,omitzero"`
 	// Complete asks for completions instead of hosts: the host names and labels that start with this prefix.
@@ -46,13 +47,13 @@ type HostMatches struct {
 	Hosts   []HostView `json:"hosts"`            // sorted by name
 	More    bool       `json:"more,omitzero"`    // another page follows
 	Omitted int        `json:"omitted,omitzero"` // how many matches are past the limit
-	// Rivals are other hosts that claim the same name or SSH host key as a host in Hosts. Only conflicts that involve a
-	// pool are listed.
+	// Rivals lists other hosts that claim the same name or SSH host key as a host in Hosts. A conflict is listed only
+	// if at least one of the two hosts is in a pool.
 	Rivals []HostView `json:"rivals,omitempty"`
 	// Removed has the signed removals of machines that had one of the names that were requested or found.
 	Removed []statement.Proof `json:"removed,omitempty"`
-	// Words are the completions: host names, then labels as KEY=VALUE. A truncated list keeps its last word, so that
-	// the common prefix stays correct.
+	// Words holds the shell completions: host names, then labels as KEY=VALUE. If there are too many, the last one in
+	// sort order is still included, so that the shell computes the same common prefix as for the full list.
 	Words []string `json:"words,omitempty"`
 
 	Enrolled int            `json:"enrolled"`         // how many hosts there are; 0 for a caller who may not see them

@@ -16,8 +16,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host sends its state in the body of the request whose answer is its watch stream, so it needs no second connection.
-// The body never ends. Each line is a hoststate.State, or empty when the state is the same as before.
+// A host uses one HTTP request for both directions, so that it needs no second connection. The response body is its
+// watch stream, and the request body, which never ends, carries its state. Each line of the request body is a
+// hoststate.State, or is empty if the state has not changed.
 
 // SilentAfter is how long a host's state stays valid after the last line that the host sent.
 const SilentAfter = 7 * time.Second
@@ -76,7 +77,9 @@ func (c *Client) HostStatesOf(ctx context.Context, hosts ...statement.HostName) 
 	var views []HostStateView
 	for some := range slices.Chunk(hosts, min(MaxNamedHosts, max(1, maxHostsQuery/len("&host="+longest)))) {
 		if len(some) == 1 {
-			some = append(some, some[0]) // repeat the name, because a single name would return the whole state
+			// Send the name twice. Given a single name, a broker returns that host's full state instead of the short
+			// form.
+			some = append(some, some[0])
 		}
 		more, err := c.hostStates(ctx, some)
 		if broker.KindOf(err) == broker.Invalid { // a broker that runs 0.3.0 accepts at most one host name
@@ -158,8 +161,8 @@ func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *hoststa
 	return stream, err
 }
 
-// sendStates begins a request whose body is a host's states, and returns when the answer begins. The body ends with
-// ctx, or when the transport closes it.
+// sendStates starts a POST request that streams a host's states in its body, and returns once the response headers
+// arrive. The states keep flowing until ctx is done or the transport closes the body.
 func (c *Client) sendStates(ctx context.Context, address, path string, states *hoststate.Feed) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	ctx, stop := c.limitAnswer(ctx, cancel) // the transport's own timeout would start only after the request body ends
@@ -172,7 +175,8 @@ func (c *Client) sendStates(ctx context.Context, address, path string, states *h
 		return nil, err
 	}
 
-	// Without Close, a broker that refuses would wait for the end of the body before it answers.
+	// The body never ends. Set request.Close, or a broker that refuses the request would try to read the whole body
+	// before it answers.
 	request.ContentLength = -1
 	request.Close = true
 	go func() { out.CloseWithError(states.WriteLines(ctx, out)) }()

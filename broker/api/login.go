@@ -31,9 +31,11 @@ func HashOfKeys(keys []statement.Key) statement.Hash {
 	return statement.HashOf(lines)
 }
 
-// Login asks about a grant on one of its hosts. ssh is waiting for the answer, so Login tries each broker only once and
-// needs no signature. Instead, the request's full hash proves that the caller has seen the grant proof, since ids show
-// only half of it. Brokers of 0.2.0 refuse with broker.Missing.
+// Login fetches the status of a grant on one of its hosts, just before an SSH login. ssh is waiting, so Login tries
+// each broker only once and needs no signature.
+//
+// The full hash of the grant's request serves as the credential instead. An ID contains only half of that hash, so only
+// someone who has seen the grant proof knows it. Brokers that run 0.2.0 refuse with broker.Missing.
 func (c *Client) Login(ctx context.Context, request statement.Hash, host statement.HostName) (Login, error) {
 	var answer Login
 	err := c.tryAll(ctx, http.MethodGet, "/v1/login/"+request.String()+"/"+string(host), nil, &answer)

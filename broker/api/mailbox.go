@@ -11,7 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxMailBody is the size of an encrypted letter or reply as a JSON string.
+// maxMailBody is the size limit of one encrypted message for a join code's mailbox, once it is encoded as a base64 JSON
+// string.
 const maxMailBody = invite.MaxSealed*4/3 + 8
 
 // ReadyAddress returns the address of a broker that is ready now, to put into a new join code.
@@ -23,8 +24,9 @@ func (c *Client) ReadyAddress(ctx context.Context) (ready string, err error) {
 	return ready, err
 }
 
-// PutLetter creates the mailbox of a join code. The caller must be an operator or a steward. Calling it again replaces
-// the letter and keeps the reply. A host's reply erases the letter.
+// PutLetter creates a join code's mailbox on a broker, and stores the letter in it: an encrypted message for whoever
+// uses the code. The caller must be an operator or a steward. Calling it again replaces the letter, and keeps any
+// reply. If the code is for a host, the broker erases the letter when the host replies.
 func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte) error {
 	path := fmt.Sprintf("%s?expires=%d", mailboxPath(line.Mailbox()), line.Expires)
 	if line.Kind == invite.Host {
@@ -37,8 +39,9 @@ func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte)
 	return err
 }
 
-// ReadMailbox returns the decrypted content of a join code's mailbox. A broker can withhold the reply or return an
-// earlier letter, but cannot forge either.
+// ReadMailbox fetches and decrypts the two messages in a join code's mailbox: the letter from the code's creator, and
+// the reply from whoever used the code. A broker can withhold the reply or return an outdated letter, but cannot forge
+// either.
 func (c *Client) ReadMailbox(ctx context.Context, line invite.Line) (invite.Mail, error) {
 	sealed, err := c.only(line.Address).SealedMail(ctx, line.Mailbox())
 	if err != nil {

@@ -66,7 +66,7 @@ type Delivery struct {
 	Since  statement.Time `json:"since"`  // when the destination was added; nothing older is sent
 	Epoch  uint64         `json:"epoch"`  // the epoch that the cursor belongs to
 	Events uint64         `json:"events"` // how many events have been handled
-	Alerts int            `json:"alerts"` // how many alerts after the last event have been handled
+	Alerts int            `json:"alerts"` // Of the alerts that follow the last handled event, how many have been handled.
 	// If the next event is a batch of reports, how many of them have been handled.
 	Reports int    `json:"reports,omitzero" since:"6"`
 	Changes uint64 `json:"changes"`
@@ -80,21 +80,25 @@ type Delivery struct {
 	Lost     uint64         `json:"lost"`               // how many messages were dropped as undeliverable
 	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the most recent of the lost messages
 
-	Ahead    *Ahead         `json:"ahead,omitzero" since:"6"`
-	Reminded statement.Time `json:"reminded,omitzero" since:"6"` // fallback approvers due before this time were notified
+	Ahead *Ahead `json:"ahead,omitzero" since:"6"`
+	// Fallback approvers are notified once a request has waited long enough. That has been done up to this time.
+	Reminded statement.Time `json:"reminded,omitzero" since:"6"`
 
 	Checksum string `json:"checksum,omitzero" since:"8"` // hash of the destination's URL and filter, to compare brokers
 }
 
-// Ahead tracks messages that were sent out of order, while the delivery cursor stays before the oldest unsent message.
-// Brokers that run 0.2.0 do not receive this field, and send those messages again.
+// Ahead records which messages beyond the delivery cursor have already been sent. Messages can go out of order, but the
+// cursor cannot move past the oldest unsent message. Brokers that run 0.2.0 do not receive this field, so they send
+// those messages again.
 type Ahead struct {
 	Critical Position `json:"critical"` // the position just before the first unsent critical alert
 	// Non-critical messages up to this position were sent, except as listed in Held.
 	Read Position            `json:"read"`
 	Held map[string]Position `json:"held,omitempty"` // the position just before each recipient's first unsent message
 
-	Recipients string `json:"recipients"` // What the keys of Held identify. If broker.yaml changes this, Ahead is no longer valid.
+	// Recipients describes the settings that divide messages among the recipients in Held. If those settings change in
+	// broker.yaml, the whole Ahead is ignored.
+	Recipients string `json:"recipients"`
 }
 
 // Position is a point in the sequence of events and alerts.

@@ -14,7 +14,7 @@ import (
 // it stores.
 type Journals map[string]int64
 
-// Journal is one page of a journal.
+// Journal is one page of a journal, which is a list of the recording chunks that a broker stores.
 type Journal struct {
 	Pieces []JournalEntry `json:"pieces"`
 	Next   int64          `json:"next"` // the offset of the next page
@@ -53,7 +53,8 @@ func (p *Peers) Pieces(ctx context.Context, from policy.Broker, of Recording, af
 	return page, err
 }
 
-// Journals asks another broker which journals it has.
+// Journals asks another broker for the names and sizes of its journals, the lists of the recording chunks that it
+// stores.
 func (p *Peers) Journals(ctx context.Context, from policy.Broker) (sizes Journals, err error) {
 	err = p.get(ctx, from, "/v1/peer/journals", &sizes)
 	return sizes, err

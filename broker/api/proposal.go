@@ -21,7 +21,8 @@ type RevisionTime struct {
 	Received statement.Time `json:"received"`
 }
 
-// ProposalView is the policy revision that waits for signatures. Only the proof can be verified.
+// ProposalView is a proposed policy revision that still needs signatures. The fields other than Proof are reported by
+// the broker, and are unverified.
 type ProposalView struct {
 	Proof statement.Proof  `json:"proof"` // the proposed revision, with all signatures so far
 	By    statement.Person `json:"by"`

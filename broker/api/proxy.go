@@ -16,8 +16,11 @@ import (
 	"pim-ssh/broker/proxyurl"
 )
 
-// A proxy only carries the bytes of TLS, so it is trusted no more than the network. http.Transport.Proxy cannot be used
-// here: with it, net/http does the handshake itself, and a host would not wait its turn at a busy broker (see hostDialer).
+// This file connects to brokers through an HTTP proxy. The proxy sees only TLS traffic, so it is trusted no more than
+// the network.
+//
+// We cannot use http.Transport.Proxy, because net/http would then do the TLS handshake itself. That would bypass
+// hostDialer, which makes a host wait its turn at a busy broker.
 
 // maxProxyAnswer is the largest answer to CONNECT in bytes.
 const maxProxyAnswer = 64 << 10

@@ -28,7 +28,8 @@ type Reader struct {
 	Now        func() statement.Time
 	Random     io.Reader
 
-	// If After is not nil, it takes over the signing at Until, so that a long command can outlast its session.
+	// After, if set, is the Reader that signs instead of this one from the time Until on. It lets a long command
+	// continue after its session has expired.
 	After *Reader
 	Until statement.Time
 }

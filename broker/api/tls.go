@@ -35,9 +35,9 @@ func SelfSigned(random io.Reader, identity ed25519.PrivateKey) (tls.Certificate,
 	return certificate(random, identity, identity)
 }
 
-// hostCertificate is like SelfSigned, but for a key that can sign only handshakes. A throwaway key signs the
-// certificate instead. That works because brokers of every release read only the public key from it, which the
-// handshake proves.
+// hostCertificate is like SelfSigned, but for a host's identity key, which is only allowed to sign TLS handshakes. A
+// throwaway key signs the certificate instead. That works because no broker, of any release, checks that signature.
+// Brokers only read the public key, and the handshake proves that the host has the private key.
 func hostCertificate(identity crypto.Signer) (tls.Certificate, error) {
 	_, issuer, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -118,8 +118,8 @@ func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config 
 		NextProtos:   []string{ProtocolHTTP, ProtocolRaft},
 		Certificates: []tls.Certificate{own},
 		ClientAuth:   tls.RequestClientCert,
-		// Tickets are disabled because a ticket would let pim-uplink authenticate without the agent. Resuming a session
-		// would only save the cost of the signatures.
+		// Disable TLS session resumption. With a session ticket, a host's network process (pim-uplink) could
+		// authenticate without asking the agent to sign. Resumption would only save the cost of the signatures anyway.
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			switch state.NegotiatedProtocol {
@@ -134,8 +134,9 @@ func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config 
 	}
 }
 
-// Probe checks that a broker proves its key at its address, and returns its certificate. It makes a new connection,
-// because an open one outlives a change to DNS or a firewall. Brokers pass no dial function, and use no proxy.
+// Probe checks that the server at a broker's address has that broker's key, and returns its certificate. It always
+// opens a new connection, because an existing one keeps working after a change to DNS or a firewall. If dial is nil, as
+// it is when a broker calls Probe, no proxy is used.
 func Probe(ctx context.Context, dial dialFunc, to policy.Broker) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -149,7 +150,9 @@ func Probe(ctx context.Context, dial dialFunc, to policy.Broker) ([]byte, error)
 	}
 
 	config := ClientTLS(ProtocolHTTP, []statement.Key{to.Identity}, nil)
-	config.ServerName, _, _ = net.SplitHostPort(to.Address) // a load balancer may route by SNI; connect has already parsed the address
+	// Send the host name, because a load balancer may route by SNI. The split cannot fail, since the address was just
+	// dialled.
+	config.ServerName, _, _ = net.SplitHostPort(to.Address)
 	conn := tls.Client(plain, config)
 	defer conn.Close()
 	if err := conn.HandshakeContext(ctx); err != nil {

@@ -70,19 +70,22 @@ type Roles struct {
 
 // RoleView is one role as the caller sees it.
 type RoleView struct {
-	Role      statement.RoleName   `json:"role"`
-	Hosts     []statement.HostName `json:"hosts"` // the enrolled hosts that the role selects, sorted
-	Accounts  []statement.Account  `json:"accounts"`
-	Sudo      []policy.SudoRule    `json:"sudo"`
-	SudoFrom  statement.Account    `json:"sudo_from,omitzero"`
-	Longest   statement.Seconds    `json:"longest"`
-	Default   statement.Seconds    `json:"default"`
-	Approvals int                  `json:"approvals"` // how many approvals the quorum's first part needs; 0 if no approval is needed
-	Approvers []statement.Person   `json:"approvers"` // without the caller, who cannot approve their own request
-	Eligible  bool                 `json:"eligible"`  // the caller may request the role
+	Role     statement.RoleName   `json:"role"`
+	Hosts    []statement.HostName `json:"hosts"` // the enrolled hosts that the role selects, sorted
+	Accounts []statement.Account  `json:"accounts"`
+	Sudo     []policy.SudoRule    `json:"sudo"`
+	SudoFrom statement.Account    `json:"sudo_from,omitzero"`
+	Longest  statement.Seconds    `json:"longest"`
+	Default  statement.Seconds    `json:"default"`
+	// How many approvals are needed; 0 for none. If the role has several Parts, this is the count for the first.
+	Approvals int                `json:"approvals"`
+	Approvers []statement.Person `json:"approvers"` // without the caller, who cannot approve their own request
+	Eligible  bool               `json:"eligible"`  // the caller may request the role
 
 	// The following settings were added in policy version 2. They are omitted when unset.
-	Parts          []policy.Part     `json:"parts,omitempty"`          // the parts of the quorum, if there are several
+
+	// The groups of approvers, and how many approvals each must give. Set only if there are several groups.
+	Parts          []policy.Part     `json:"parts,omitempty"`
 	Fallback       []policy.Fallback `json:"fallback,omitempty"`       // additional approvers, who may approve after a delay
 	Factors        policy.Factors    `json:"factors,omitzero"`         // the MFA that the role requires
 	ReasonLeast    int               `json:"reason_least,omitzero"`    // the minimum length of a reason, in characters
@@ -269,15 +272,16 @@ type Hosts struct {
 	Hosts []HostView `json:"hosts"`
 	// Removed has the signed removals of former hosts. Each is listed for at least a month.
 	Removed []statement.Proof `json:"removed,omitempty"`
-	// Dropped answers ?dropped=NAME, and is then the only field set. It is the identity key of the dropped pool host
-	// with that name.
+	// Dropped is set only for the query ?dropped=NAME, and the other fields are then empty. It is the identity key of
+	// the host with that name that was dropped from its pool.
 	Dropped statement.Key `json:"dropped,omitzero"`
 	// More says that ?after=NAME returns another page. Removed is only on the last page. The list is paged only for
 	// callers that support rules version 6 or later.
 	More bool `json:"more,omitzero"`
 }
 
-// HostView is one enrolled host. Enrolment has the operator's token and the host's keys, signed.
+// HostView describes one enrolled host. Its Enrolment field is the signed message with which the host enrolled, and
+// contains the host's keys and the token that admitted it.
 type HostView struct {
 	Name      statement.HostName `json:"name"`
 	Labels    map[string]string  `json:"labels"`

@@ -29,11 +29,13 @@ const (
 // revisions in packed form and, if the broker knows that revision, only the newer ones.
 const HeaderPolicy = "PIM-Policy"
 
-// HeaderPacked asks GET /v1/policy for packed revisions. Older brokers ignore it, but would refuse a query parameter.
+// HeaderPacked, in GET /v1/policy, asks for packed revisions, which are deltas instead of full documents. It is a
+// header because older brokers ignore unknown headers, but refuse unknown query parameters.
 const HeaderPacked = "PIM-Packed"
 
-// HeaderBlocks, on a host's watch, is broker.BlocksDigest of the keys that the host refuses. Only hosts that send it
-// get frames with Blocks: older ones cannot read them.
+// HeaderBlocks, in a host's watch request, holds the digest of the keys that are blocked on the host (see
+// broker.BlocksDigest). A broker sends key blocks only to hosts that set this header, because older hosts cannot read
+// those frames.
 const HeaderBlocks = "PIM-Blocks"
 
 // Stream reads one watch stream. It is not safe for concurrent use, except Close. The caller reconnects: after an error
@@ -89,8 +91,8 @@ func (c *Client) openStream(ctx context.Context, after *uint64,
 	return &Stream{body: response.Body, lines: bufio.NewReader(body), cancel: cancel, dead: dead, after: after}, nil
 }
 
-// frozenAfter is how long a host waits for the next byte of its stream. After a heartbeat is due, it leaves the broker
-// three seconds to reach a leader, which is enough for an election.
+// frozenAfter is how long a host's stream may be silent before the host gives up on the broker. It is the heartbeat
+// interval plus three seconds, which gives the broker time to reach a leader even during an election.
 const frozenAfter = (BeatEvery + 3) * time.Second
 
 // silenceLimit cancels a stream whose broker is frozen. It limits each read and not each frame, so that a large frame

@@ -22,9 +22,11 @@ const (
 	tempPattern = tempPrefix + "*~"
 )
 
-// Created is a hook that is called for each new temporary file before it is filled, except by WriteNoSync. The client
-// also calls it for its lock files. Only pim-ssh sets it, at startup, so that files that root creates in a user's home
-// belong to that user.
+// Created is a hook that gets the path of each new temporary file, before data is written to it. Only the pim-ssh
+// command sets it, at startup. When that command runs as root in a user's home, the hook makes the user the owner of
+// the file.
+//
+// WriteNoSync does not call the hook. The client also calls it for its lock files.
 var Created = func(path string) {}
 
 // IsTemporary reports whether a file name is that of a temporary file, from a running or interrupted write.

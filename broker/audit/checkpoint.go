@@ -50,9 +50,11 @@ func (c Checkpoint) text(origin string) string {
 // Sign returns the checkpoint as a signed note. The key must be ssh-ed25519.
 func Sign(c Checkpoint, key ssh.Signer) ([]byte, error) { return c.sign(origin(c.Deployment), key) }
 
-// SignForWitnesses signs the checkpoint under an origin that includes the epoch. A restore may drop the end of the
-// audit log. Hosts and users accept that because an operator signed the restore, but a C2SP witness would see a fork
-// unless the origin changes.
+// SignForWitnesses signs the checkpoint for C2SP witnesses, which are outside services that check that a log only
+// grows. It adds the epoch to the log's name (its origin), so that witnesses see a new log after each restore.
+//
+// A restore may drop the newest events. Hosts and users accept that because an operator signed the restore, but a
+// witness would take it for a fork.
 func SignForWitnesses(c Checkpoint, epoch uint64, key ssh.Signer) ([]byte, error) {
 	return c.sign(origin(c.Deployment)+"/"+EpochDir(epoch), key)
 }

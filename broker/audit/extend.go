@@ -20,7 +20,8 @@ var (
 // LacksEvents reports whether an error says that an audit log lacks events that someone saw before.
 func LacksEvents(err error) bool { return errors.Is(err, ErrShrunk) || errors.Is(err, ErrForked) }
 
-// Hints for brokers whose audit log cannot continue as it is.
+// Hints that tell an operator how to restore the cluster, for errors after which the brokers cannot keep using their
+// audit log.
 const (
 	HintRestore = "stop the brokers, run pim-brokerd export FILE --to KEY on one, and then " +
 		"pim-ssh cluster restore FILE --identity KEYFILE --why TEXT"

@@ -60,8 +60,9 @@ func ReadFileUpTo(path string, limit int) ([]byte, error) {
 	return Read(file, limit)
 }
 
-// ReadSigned is like ReadFile, for a file that may be a signed policy file or a host token. The limit for those exceeds
-// a small machine's memory, so it applies only if the start of the file looks like one of them.
+// ReadSigned is like ReadFile, but allows a much larger file if it is a signed policy file or a host token. A file of
+// that size could exhaust a small machine's memory, so the higher limit applies only if the start of the file looks
+// like signed data.
 func ReadSigned(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {

@@ -75,7 +75,8 @@ func (l *Log) InBatches() *Log {
 	return batched
 }
 
-// leadingRoutine returns the reports from the longest prefix of events that fits in one batch.
+// leadingRoutine returns as many reports from the start of events as can be merged into one batch. They must be routine
+// reports with the same host, grant and time.
 func leadingRoutine(events []event.Event) (reports []statement.Report) {
 	for _, e := range events[:min(len(events), statement.MaxBatch)] {
 		r := summary.Of(e).Report()

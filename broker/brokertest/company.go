@@ -153,8 +153,9 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 	c.Add(&event.GrantLapsed{Grant: g.ID})
 }
 
-// addHostsDay adds a day's events for which an alert would not be a false positive: reports of a shrinking list of
-// standing privileges, a weekly emergency grant, and drills.
+// addHostsDay adds one day's events apart from the users' routine work: the hosts' shrinking lists of standing
+// privileges, a weekly emergency grant, and monthly drills. An alert about any of these does not count as a false
+// positive.
 func (c *Company) addHostsDay(midnight statement.Time, day int) {
 	c.Now = midnight + 3*3600
 	for team := range teams {

@@ -18,7 +18,7 @@ type Part int
 // The parts, in the order in which they are verified.
 const (
 	PartToken     Part = iota // no operator or pool signed the host's token
-	PartProvider              // the cloud provider did not sign what the token contains
+	PartProvider              // the cloud provider did not sign the instance's identity in the host's token
 	PartEnrolment             // the holder of the token did not sign the enrolment
 	PartReport                // the enrolled machine did not sign the report
 	PartGrant                 // the grant did not cover the host
@@ -38,8 +38,9 @@ type HostStory struct {
 	identity ssh.Signer
 }
 
-// CheckForgeries runs a table of genuine and forged stories against a verifier. accepts reports whether the verifier
-// believed a story. It must accept the genuine stories, and refuse those forged in any part up to and including last.
+// CheckForgeries tests a verifier with a table of genuine and forged HostStory values. The accepts function runs the
+// verifier, and must return true only for the genuine ones. The last argument is the last Part that this verifier
+// checks, and forgeries of later parts are skipped.
 func CheckForgeries(t *testing.T, last Part, accepts func(*testing.T, *HostStory) bool) {
 	t.Helper()
 	for _, forgery := range forgeries {

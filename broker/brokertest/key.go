@@ -37,5 +37,5 @@ func Nonce() string {
 	return hex.EncodeToString(b)
 }
 
-// Now is the time by this machine's clock, which the lab's machines share.
+// Now returns the current time. The containers of the integration tests (packaging/lab) use the same clock.
 func Now() statement.Time { return statement.TimeOf(time.Now()) }

@@ -68,8 +68,8 @@ func (d Damage) orNil() error {
 
 var errMissing = errors.New("it is missing")
 
-// faultIn returns a fault for a file. It never wraps fs.ErrNotExist, because from a Source that would mean that the
-// audit log has no such file.
+// faultIn turns an error about an archive file into a Fault. It replaces fs.ErrNotExist, which callers of an
+// audit.Source would take to mean that the audit log has no such file, and not that the archive is damaged.
 func faultIn(name string, err error) *tiles.Fault {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errMissing
@@ -252,7 +252,7 @@ func (p Period) parseCarryover(data []byte, blamed string) (*carryover.Carryover
 	return c, nil
 }
 
-// Statement returns what an operator signs so that brokers drop this period and those before it.
+// Statement returns the message that an operator signs to let brokers drop the events up to the end of this period.
 func (p Period) Statement(head statement.Head) statement.Archive {
 	return statement.Archive{Head: head, Size: p.Size, Root: p.Root, Until: p.Until, Carryover: p.Carryover}
 }

@@ -6,14 +6,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A period ends at the end of a month, or after about usualSpan events. It may be longer, because its last event must
-// both fill a bundle and be the last event of a command.
+// An archive period normally ends with the month, or after about usualSpan events. It can run longer, because it may
+// end only where a bundle of events is full and a state machine command has logged its last event.
 const (
 	usualSpan = 1 << 22
 	maxSpan   = 1 << 24
 )
 
-// Ends chooses where new periods end, given the events that are not archived yet.
+// Ends divides the unarchived events into archive periods. Pass each event to Add, and then read the result from Sizes.
 type Ends struct {
 	first  uint64 // the index of the current period's first event
 	latest statement.Time
@@ -22,7 +22,8 @@ type Ends struct {
 	Sizes []uint64 // the size of the audit log at the end of each period, ascending
 }
 
-// NewEnds returns an Ends that starts at the given event index. No period will end after the given time.
+// NewEnds returns an Ends whose first period starts at the given event index. Events later than the given time are not
+// included in any period.
 func NewEnds(first uint64, latest statement.Time) *Ends { return &Ends{first: first, latest: latest} }
 
 // Add considers the next event as the end of a period.

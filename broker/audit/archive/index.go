@@ -30,9 +30,12 @@ type thread struct {
 }
 
 type links struct {
-	From     statement.Time                  `json:"from"` // From and Until cover the threads in threadsFile
-	Until    statement.Time                  `json:"until"`
-	Threads  []*thread                       `json:"threads"`  // the threads that are not in threadsFile, sorted by their first event
+	// From and Until are the time range of all requests in the period's threadsFile.
+	From  statement.Time `json:"from"`
+	Until statement.Time `json:"until"`
+	// The event lists that are not in threadsFile, such as those of break-glass sessions and of requests from earlier
+	// periods. They are sorted by their first event.
+	Threads  []*thread                       `json:"threads"`
 	Policies []uint64                        `json:"policies"` // indexes of the PolicyAdopted events
 	Keys     []uint64                        `json:"keys"`     // indexes of the ProviderKeysChanged events
 	Terms    map[statement.HostName][]uint64 `json:"terms"`    // the indexes of the events in which each host joined or left
@@ -41,7 +44,7 @@ type links struct {
 // indexer makes a period's index.
 type indexer struct {
 	all      []*thread
-	newest   map[string]*thread // the newest thread with each id
+	newest   map[string]*thread // for each request or session ID, its latest list of events
 	links    links
 	filed    map[string]filing
 	enrolled map[statement.HostName]uint64 // the index of each host's latest enrolment

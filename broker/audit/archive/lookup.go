@@ -10,15 +10,17 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns the sorted indexes of the archived events that a lookup needs, apart from the range l.First to
-// l.End. It searches up to the end argument, which must be the end of a period.
+// EventsFor searches the archive's indexes, and returns the sorted log indexes of the events that a lookup needs. The
+// caller must add the range from l.First to l.End itself. The search covers the log up to the end argument, which must
+// be the end of a period.
 //
-// A request or break-glass session matches if it has the lookup's id, or if it was open or had an event in the lookup's
+// A request or break-glass session matches if it has the lookup's ID, or if it was open or had an event in the lookup's
 // time range. The lookup's user and role are ignored. The result has all events of each match, plus the enrolments and
 // policies needed to interpret them.
 //
-// If the lookup begins after the searched periods, the brokers know best what was still open. EventsFor then returns
-// only the threads whose first event is in the named argument, which must be sorted.
+// The named argument is the sorted list of archived events that a broker's index returned for the lookup. If the lookup
+// begins after the searched periods, the broker knows best which requests and sessions were still open. They then match
+// only if their first event is in that list.
 func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, named []uint64) ([]uint64, error) {
 	s := search{Lookup: l, end: end, named: named, later: map[string]thread{}, earliest: min(l.First, end)}
 	if l.ID != "" {
@@ -90,8 +92,8 @@ func (a *Archive) linksOf(ctx context.Context, p Period) (*links, error) {
 	return a.links[p.Number], nil
 }
 
-// readIndex reads threadsFile or linksFile. gzip's checksum detects accidental damage, but only Verify detects a
-// forgery.
+// readIndex reads one of a period's two index files, threadsFile or linksFile. The content is unverified. gzip's
+// checksum catches accidental damage, but a forged index is detected only by Archive.Verify.
 func readIndex[T links | []*thread](ctx context.Context, a *Archive, p Period, base string, threads func(T) []*thread) (T, error) {
 	data, err := a.reader(ctx).content(p.file(base))
 	if err != nil {
@@ -123,7 +125,8 @@ type search struct {
 	end   uint64
 	named []uint64
 
-	later            map[string]thread // threads from later periods whose first event has not been found yet
+	// The requests and sessions that were seen in later periods, and whose first event has not been found yet.
+	later            map[string]thread
 	found            []uint64
 	earliest, latest uint64 // the range of event indexes of the matching threads
 }

@@ -23,7 +23,8 @@ func (p Period) lostFault() *tiles.Fault {
 	return faultIn(ManifestName(p.Number), fmt.Errorf("brokers dropped the events %d to %d, up to %s, and %w", p.First, p.Size-1, p.Until, ErrLost))
 }
 
-// AppendLost adds a lost period that ends at an archive snapshot, which an operator must have signed.
+// AppendLost adds a placeholder period for events that brokers have dropped and the archive lacks. The period ends at
+// the given archive snapshot, which an operator must have signed.
 func (a *Archive) AppendLost(ctx context.Context, auditLog audit.Source, signed audit.Signed, c *carryover.Carryover) error {
 	w, p, err := a.begin(auditLog, signed, c.Size(), true)
 	if err == nil {
@@ -35,8 +36,8 @@ func (a *Archive) AppendLost(ctx context.Context, auditLog audit.Source, signed 
 	return w.finish(ctx, p, c, map[string][]byte{carryoverFile: c.Bytes()})
 }
 
-// Kept returns an event that survives in a lost period's archive snapshot, or nil for any other index. The event is
-// unverified.
+// Kept returns an event from a period whose events were lost, if that period's archive snapshot has a copy of it.
+// Otherwise it returns nil. The event is unverified.
 func (a *Archive) Kept(index uint64) []byte { return a.kept[index] }
 
 // linksOfLost builds an index of the events that survive in a lost period's archive snapshot.

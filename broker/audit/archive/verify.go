@@ -15,10 +15,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Verify replays the events of all periods after the given period, as verifylog.Verify does, and checks every file
-// against the events. The given period must be zero or already verified. The callback gets the result for every period
-// that passes, and a zero result for a lost period. Once a period has failed, later files are only compared with their
-// listed hashes.
+// Verify replays the archived events, as verifylog.Verify does, and checks every file against them. It starts after the
+// given period, which must already be verified. Pass the zero Period to verify everything.
+//
+// The callback gets the result of each period that passes, and a zero result for a period whose events were lost. After
+// a period fails, the replay stops, and later files are only compared with their listed hashes.
 //
 // The error is Damage, event.ErrUnknownVersion, or a failure to read the archive location.
 func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, verifylog.Verified)) error {
@@ -104,14 +105,15 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	return found, to, p.compare(read, files)
 }
 
-// auditLog presents the period as an audit log for verifylog. The expected final state is the one in its archive
-// snapshot.
+// auditLog builds the input with which verifylog.Verify checks this period. The replay must end in the state that the
+// period's archive snapshot contains.
 func (p Period) auditLog(read reader) (verifylog.AuditLog, error) {
 	data, err := read.content(p.file(carryoverFile))
 	if err != nil {
 		return verifylog.AuditLog{}, err
 	}
-	// The snapshot matches its listed hash, so a mismatch is the manifest's fault.
+	// If the snapshot and the manifest disagree, report the manifest as damaged. The snapshot's hash was already
+	// checked when it was read.
 	stored, err := p.parseCarryover(data, ManifestName(p.Number))
 	if err != nil {
 		return verifylog.AuditLog{}, err

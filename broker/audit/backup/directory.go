@@ -18,9 +18,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The files in a backup directory. Parts never change. The updated Series is written to nextFile before a new part gets
-// its final name, and nextFile is renamed to newestFile afterwards. So wherever a backup is interrupted, the next one
-// can tell which part is the last.
+// The files in a backup directory. Each run adds one encrypted file, called a part, which never changes afterwards.
+//
+// A run first writes the updated Series to nextFile, then gives the part its final name, and then renames nextFile to
+// newestFile. With this order, the next run can tell which part is the last, wherever this run was interrupted.
 const (
 	newestFile = "newest"
 	nextFile   = "next"
@@ -46,7 +47,8 @@ type Series struct {
 	// Replaces is the number of the oldest series that this series makes redundant. All events in that series and in
 	// later ones are also in this series or in the archive.
 	Replaces int `json:"replaces"`
-	// Contradicts lists the last parts of earlier series whose events the brokers lost without a restore.
+	// Contradicts lists the earlier series that have events which the brokers no longer have, although no restore
+	// explains the loss. Each series is given as the file name of its last part.
 	Contradicts []string `json:"contradicts,omitempty"`
 }
 

@@ -24,7 +24,7 @@ type Kind string
 // All kinds of files.
 const (
 	BackupKind  Kind = "backup"  // Head.Signed is the signed checkpoint of the events
-	RestoreKind Kind = "restore" // Head.Signed is the signed restore that names the events' tree
+	RestoreKind Kind = "restore" // Head.Signed is the signed restore message, which has the events' Merkle tree head
 )
 
 // Size limits that apply when reading a file, whoever wrote it.
@@ -45,9 +45,11 @@ var (
 
 // Head is the part of a file that comes before the events. Nothing in it is verified.
 type Head struct {
-	Signed []byte               // a signed checkpoint or a signed restore, depending on the file's Kind
-	From   *carryover.Carryover // replaces the archived events; nil if there are none, or if After is set
-	After  statement.LogHead    // where the previous part of the series ends; zero in the first part
+	Signed []byte // a signed checkpoint or a signed restore, depending on the file's Kind
+	// The archive snapshot that stands in for the archived events. It is nil if nothing is archived, and in every part
+	// but the first.
+	From  *carryover.Carryover
+	After statement.LogHead // where the previous part of the series ends; zero in the first part
 
 	Compressed bool // implied if From or After is set; releases 0.1.0 and 0.2.0 cannot read compressed files
 }

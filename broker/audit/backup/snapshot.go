@@ -32,7 +32,8 @@ func (f *Filing) See(leaf []byte) {
 	}
 }
 
-// Check returns nil if an operator has signed for exactly this snapshot.
+// Check verifies that the events passed to See included an operator's signed message with the hash of this archive
+// snapshot.
 func (f *Filing) Check(chain policy.Chain) error {
 	if f.Of == nil {
 		return nil
@@ -44,7 +45,8 @@ func (f *Filing) Check(chain policy.Chain) error {
 	return err
 }
 
-// Verify is like verifylog.VerifyLeaves, but also checks that an operator signed for the archive snapshot.
+// Verify is like verifylog.VerifyLeaves. If the backup begins with an archive snapshot, it also checks that an operator
+// signed that snapshot's hash.
 func Verify(leaves verifylog.Leaves) (verifylog.Sound, error) {
 	all := leaves.All
 	filing := Filing{Of: leaves.From}

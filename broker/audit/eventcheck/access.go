@@ -26,8 +26,8 @@ type Access struct {
 	// Causes holds the signed events that indirectly revoked the grant (see NeedsCause). It also holds the requests
 	// that the Extends function needs to link each cause to this grant.
 	Causes []event.Event
-	// LacksCauses is set for evidence folders from releases up to 0.4.0, which have no Causes. The user behind an
-	// indirect revocation is then unverified.
+	// LacksCauses is set for evidence folders written by releases up to 0.4.0, which did not store Causes. If a grant
+	// was revoked indirectly, such as by a key block, Check then cannot verify which user did it.
 	LacksCauses bool
 }
 
@@ -73,8 +73,9 @@ func (c *accessChecker) checkPlace(ev event.Event) error {
 	return nil
 }
 
-// checkEnd checks that a grant ends once, and who ended it. An end that names no user follows from the time, a policy
-// revision or an alert, and only a replay can check its cause.
+// checkEnd checks that a grant ends only once. If the event says that a user revoked the grant indirectly, it also
+// looks for that user's signed message. A grant can also end without a user: by expiry, a policy revision or an alert.
+// Only a full replay of the log can check those causes.
 func (c *accessChecker) checkEnd(e event.Event) error {
 	if c.Grant == nil || !c.seen["opened"] {
 		return errOutOfPlace
@@ -103,7 +104,8 @@ func NeedsCause(e event.Event) bool {
 	return is && revoked.Proof == nil && revoked.Person != ""
 }
 
-// mayCauseEnd reports whether a user's message about something else can revoke the grant.
+// mayCauseEnd reports whether a signed message can revoke the grant as a side effect. Examples are a key block, a
+// restore, and the end of a grant that this grant extends.
 func (c *accessChecker) mayCauseEnd(doc *policy.Document, by fsm.Signer, body statement.Body) bool {
 	switch b := body.(type) {
 	case statement.End:

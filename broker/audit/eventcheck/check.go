@@ -81,8 +81,8 @@ func (c *Checker) open(p statement.Proof, allows func(*policy.Document, fsm.Sign
 	return o.Body, err
 }
 
-// allows reports whether a user may sign a message about the subject. It returns true for the kinds of message that
-// only a full replay can check.
+// allows reports whether a user may sign this message about the request, grant or session. Some kinds of message can be
+// checked only by replaying the whole log, and for those it returns true.
 func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body) bool {
 	isHolder := s.Role == "" || by.Owns(s.Holder)
 	mayRevoke := s.Role == "" || broker.MayRevoke(doc, by.Person, s.Role)
@@ -99,8 +99,8 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 		return isHolder
 	case statement.Review:
 		if b.Entry.IsZero() {
-			// Who may review depends on which alert required the review. Only a replay knows that, so accept either
-			// case.
+			// After some alerts, such as fast_approval, only auditors may review the grant. Without a full replay we do
+			// not know which alert was raised, so accept a reviewer who is allowed in either case.
 			usual := broker.Review{Person: s.Holder.Person, Role: s.Role}
 			forAuditors := broker.Review{Person: s.Holder.Person, Role: s.Role, Alert: policy.FastApproval}
 			return fsm.MayReview(doc, usual, by.Person) || (len(doc.Roles[s.Role].OnAlert) > 0 && fsm.MayReview(doc, forAuditors, by.Person))

@@ -20,8 +20,9 @@ import (
 // Kind is the signature kind of a manifest, so that its signature is not valid for any other kind of message.
 const Kind statement.Kind = "evidence"
 
-// The versions of the folder format. Release 0.3.0 asks for an upgrade if it sees a later version, but reports damage
-// if it cannot parse a file. So a folder is written with the lowest version that can hold all of its content.
+// The versions of the folder format. A folder gets the lowest version that can hold its content, so that older releases
+// can read it if possible. Newer content must raise the version. Release 0.3.0 then asks for an upgrade, whereas it
+// would report a file that it cannot parse as damaged.
 const (
 	firstFormat  = 1
 	secondFormat = 2
@@ -104,8 +105,10 @@ type listedAccess struct {
 	ID     string   `json:"id"`
 	Events []uint64 `json:"events"` // audit log indexes, ascending
 	// Indexes of the events that indirectly revoked the grant; see eventcheck.Access.
-	Causes     []uint64          `json:"causes,omitempty"`
-	Removals   []int             `json:"removals,omitempty"` // host removals; they are signed, so they need no event
+	Causes []uint64 `json:"causes,omitempty"`
+	// The numbers of the files with host removals. A removal is signed, so it can be verified without its audit log
+	// event.
+	Removals   []int             `json:"removals,omitempty"`
 	Recordings []listedRecording `json:"recordings"`
 	Holes      []verify.Remark   `json:"holes,omitempty"` // gaps in hosts' report numbers; omitted if the folder has all reports
 	// The folder covers every host that the grant's labels selected, even hosts that never reported on the grant.

@@ -204,8 +204,8 @@ func because(reason string) string {
 	return fmt.Sprintf(": %q", reason)
 }
 
-// doubtSignIn adds a caveat to the verdict if an SSO token's key was fetched by the brokers, and so is not in the
-// signed policy.
+// doubtSignIn adds a caveat to the verdict if the key that signed an SSO token cannot be verified. That is so if the
+// brokers fetched the key from the identity provider, because it is then not in the signed policy.
 func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	issuer := then.Current().Issuers[head.SignIn.Issuer]
 	if key, err := claims.KeyOfToken(then, head.SignIn); err == nil && issuer.KeysURL != "" {

@@ -129,7 +129,9 @@ func (w *Writer) Discard() { os.RemoveAll(w.temp) }
 // Add adds a grant or break-glass session, with the verified chunks of its recordings. It returns the problems that it
 // found in the brokers' copies of those chunks.
 func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
-	g.Input.Known = nil // whoever verifies the folder will have no known hosts
+	// Ignore the enrolments that this client has verified by other means, because a reader of the folder will not have
+	// them.
+	g.Input.Known = nil
 	access := verify.Open(g.Input)
 	listed := listedAccess{ID: g.Input.ID}
 	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && access.Grant.HasOpenHosts()
@@ -182,8 +184,8 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	return ofStores, w.err
 }
 
-// neededRevisions returns the entries of in.LoggedUnder for the input's own messages, or nil if the result of verifying
-// the input is the same without them.
+// neededRevisions returns the part of in.LoggedUnder that the folder must store: the entries for the messages in this
+// input. It returns nil if verification gives the same result without those entries.
 func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]uint64 {
 	part := map[statement.Hash]uint64{}
 	proofs := slices.Clone(in.Removals)

@@ -14,11 +14,15 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// acrossIndex combines a broker's index with the archive's index. The broker's index lists a dropped event only if
-// later events need it. If the archive snapshot has all such events, the archive is not read.
+// acrossIndex finds events in a log that is partly archived, by combining a broker's index with the archive's index.
+//
+// The broker's index still lists those archived events that later events depend on, such as enrolments. If the archive
+// snapshot has copies of all that a lookup needs, the archive itself is not read.
 type acrossIndex struct {
-	auditLog     Log
-	readsArchive bool             // once set, this stays true, because an old grant also needs old enrolments and keys
+	auditLog Log
+	// A lookup has needed the archive. All later lookups then read it too, because verifying an old grant also needs
+	// old enrolments and keys.
+	readsArchive bool
 	kept         []carryover.Kept // the events in the archive snapshot; nil until they are needed
 }
 
@@ -38,7 +42,7 @@ func (x *acrossIndex) later(l summary.Lookup, from uint64) ([]uint64, error) {
 	return page, err
 }
 
-// prepare returns the index for one lookup.
+// prepare returns a function that pages through the events that a lookup needs, both archived and recent.
 func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 	size := x.auditLog.dropped.Size
 	if size == 0 {
@@ -108,7 +112,8 @@ func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, erro
 
 	return slices.ContainsFunc(named, func(index uint64) bool {
 		e, err := decode(x.keptLeaf(index))
-		return err != nil || summary.Of(e).Thread() != "" // the snapshot has only some of the events of a request or session
+		// An event of a request or session needs the archive, because the snapshot keeps only some of their events.
+		return err != nil || summary.Of(e).Thread() != ""
 	}), nil
 }
 

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file has the reading side of pim-ssh audit archive, with which an operator copies the oldest events to the
-// archive.
+// This file has the code that reads the audit log for the command pim-ssh audit archive. An operator runs that command
+// to copy the oldest events to the archive.
 
 // Dropped returns the largest number of events that any broker has dropped.
 func (l *Logs) Dropped() (most uint64) {
@@ -95,7 +95,8 @@ func (l *Logs) AppendLost(ctx context.Context, a *archive.Archive, r Log) error 
 	return a.AppendLost(ctx, r.Source, r.Signed, from)
 }
 
-// VerifyUndropped verifies the archived copy of the events that a log still has.
+// VerifyUndropped verifies the newest part of the archive: the events that are archived, but that the broker has not
+// dropped yet.
 func (l *Logs) VerifyUndropped(ctx context.Context, a *archive.Archive, r Log) error {
 	after := a.Within(r.dropped.Size)
 	if after.Statement(r.dropped.Head) != r.dropped.Archive {

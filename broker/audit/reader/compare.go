@@ -35,8 +35,8 @@ func (l *Logs) agreed(ctx context.Context) (Log, error) {
 	return r, l.compareSaved(r)
 }
 
-// majority returns how many brokers must confirm something. Brokers that cannot be asked do not count, because each of
-// them already makes the verdict incomplete.
+// majority returns how many brokers must agree: more than half of those in the policy, but no more than have a valid
+// checkpoint. Lowering the number is safe, because each missing broker already makes the verdict incomplete.
 func (l *Logs) majority() int {
 	return min(len(l.config.Chain().Current().Brokers)/2+1, len(l.reaching(0)))
 }
@@ -87,8 +87,8 @@ func (l *Logs) compareBrokers(r Log) error {
 	return nil
 }
 
-// compareSaved checks that a log begins with what earlier audits verified. The newest epoch is enough, because its
-// checkpoints were saved only after they had been compared with the older ones.
+// compareSaved checks that a log extends the checkpoints that earlier audits saved. It skips the checkpoints from
+// before the latest restore, because they were already compared when the newer ones were saved.
 func (l *Logs) compareSaved(r Log) error {
 	epoch := l.newestSaved().Epoch
 	for _, seen := range l.saved {

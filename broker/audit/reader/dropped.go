@@ -182,8 +182,8 @@ func (l *Logs) noteLost(a *archive.Archive) {
 	}
 }
 
-// has reports whether a file belongs to the dropped events. It asks again if necessary, because a broker may drop more
-// events while its log is being read.
+// has reports whether a file of the log holds only events that the broker has dropped. Before answering no, it asks the
+// broker for its current count, because the broker may drop more events while its log is being read.
 func (d dropped) has(name string) bool {
 	if _, err := tiles.CheckPath(name); err != nil || tiles.IsBefore(d.Size, name) {
 		return err == nil

@@ -15,9 +15,11 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EachVerified is like Each, but also verifies every host report and every message that a user signed. It is for
-// callers that count a period's rows, because Answer verifies only the events of the period's grants. The verdict names
-// the first event that fails. Use Answer to learn whether events are missing.
+// EachVerified is like Each, but also verifies every host report and every message that a user signed. The verdict
+// names the first event that fails.
+//
+// Use it to count a period's events, because the Answer method verifies only events that belong to the period's grants.
+// Unlike Answer, it does not detect missing events.
 func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, summary.Event) error) (verdict.Verdict, error) {
 	hosts, err := s.readEnrolments(ctx)
 	if errors.Is(err, ErrNeedsArchive) {

@@ -26,7 +26,8 @@ const EndUnconfirmed verdict.Code = "end-unconfirmed"
 type End struct {
 	api.EarlyEnd
 
-	// Disputed lists hosts for which the broker shows no report of the end, but which it omits or counts as confirmed.
+	// Disputed lists the hosts about which the broker seems to be wrong. It does not list them as unconfirmed, yet it
+	// shows no report from them that the grant has ended.
 	Disputed []statement.HostName
 	// Verdict is verified if the grant names its hosts and each of them has confirmed.
 	Verdict verdict.Verdict
@@ -35,15 +36,16 @@ type End struct {
 // IsSettled reports whether no session of the grant can be left: every host has confirmed, or the window is over.
 func (e End) IsSettled() bool { return e.State == api.EndConfirmed || e.State == api.EndExpired }
 
-// errOldBroker means that the end of a grant by label cannot be confirmed, because the broker does not list dropped
-// pool hosts.
+// errOldBroker means that the broker is too old to list the hosts that were dropped from a pool. A grant that selects
+// hosts by label may still be in use on such a host, so its end cannot be confirmed.
 var errOldBroker = errors.New("the broker is too old to list the hosts that were dropped from a pool; ask an operator " +
 	"to upgrade it")
 
-// ReadEnd returns the status of the grant's early end, or nil if the broker knows of none. If only some of the reports
-// could be read, it returns both an error and what those reports show.
+// ReadEnd returns which hosts have confirmed that the grant ended early, or nil if the broker knows of no early end. If
+// only some reports could be read, it returns the partial result together with an error.
 //
-// A host that labels select need not confirm if it enrolled after endedAt, unless the broker says that it must.
+// If the grant selects hosts by label, hosts that enrolled after endedAt need not confirm, unless the broker lists them
+// as unconfirmed.
 func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*End, error) {
 	r := g.request
 	if err := g.connect(ctx); err != nil || r.Grant == nil {
@@ -70,7 +72,8 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	}
 
 	end := g.verifyEnd(*claim, endedAt)
-	// Dispute no hosts if the data is incomplete; an unverified grant's approval may also have excluded some hosts.
+	// Do not accuse the broker of hiding hosts if our own data is incomplete. The same goes for an unverified grant,
+	// where an approver may have excluded hosts that we expect to confirm.
 	if isOldBroker || unread != nil || g.isClaimed {
 		end.Disputed = nil
 	}
@@ -95,8 +98,9 @@ func (g *GrantReports) HasManyEnds() bool { return len(g.request.GrantView.Ended
 // UnverifiedEnd is what a broker claims about the early end of a grant. It is only good for a warning.
 type UnverifiedEnd struct{ Claim api.EarlyEnd }
 
-// ReadLargeEnd returns the broker's unverified claim about a grant by label that ended early on more than ManyHosts,
-// and nil for any other grant. It verifies no host reports, but does not let the broker shorten the window.
+// ReadLargeEnd is a fast alternative to ReadEnd, for a grant whose labels select more than ManyHosts hosts. It returns
+// nil unless such a grant has ended early. The result is the broker's claim, and no host reports are verified. Only the
+// end of the window is checked, so that the broker cannot shorten it.
 func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
 	if grant := g.request.Grant; grant == nil || !grant.HasOpenHosts() || g.connect(ctx) != nil {
 		return nil
@@ -120,7 +124,8 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 	for _, e := range end.EndedOn {
 		isConfirmed[e.Host] = true
 	}
-	// A dropped or removed host may be an earlier machine with the same name as a confirmed one.
+	// Keep the hosts that the broker lists as unconfirmed, unless we have their confirmation. Always keep a dropped or
+	// removed host, because the confirmation may be from a newer machine with the same name.
 	for _, host := range claim.Unconfirmed {
 		isListed[host.Host] = true
 		if !isConfirmed[host.Host] || fsm.Listing(host.Listing) != fsm.HostEnrolled {
@@ -183,8 +188,9 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 	})
 }
 
-// wasSelectedLater reports whether the grant selects a host only under a revision that came after the approval. That
-// revision may also have come after the grant's end, so only brokers can say whether the host has to confirm.
+// wasSelectedLater reports whether a host came to match the grant only through a policy revision made after the
+// approval. The client cannot tell whether the grant had already ended by then, so only brokers know whether that host
+// must confirm the end.
 func (g *GrantReports) wasSelectedLater(name statement.HostName) bool {
 	host, isEnrolled := g.hosts[name]
 	chain := g.client.Chain()

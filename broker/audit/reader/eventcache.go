@@ -11,7 +11,8 @@ const (
 	maxCachedBytes  = 256 << 20
 )
 
-// eventCache holds decoded events, because an answer makes several passes over its period. A nil cache holds none.
+// eventCache caches decoded events, because answering a query reads the same events several times. A nil eventCache
+// caches nothing.
 type eventCache struct {
 	events     map[uint64]event.Event
 	bytes      int
@@ -50,7 +51,8 @@ func (c *eventCache) put(index uint64, e event.Event, size int) {
 	}
 	c.events[index] = e
 	c.bytes += size
-	// Skip enrolments, because most are never verified.
+	// Queue the signature to be checked in the background. Skip enrolments, because a query never needs to verify most
+	// of them.
 	if proof, isSigned := event.ProofOf(e); isSigned && !event.ChangesEnrolment(e) {
 		c.unverified <- proof
 	}

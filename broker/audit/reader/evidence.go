@@ -146,7 +146,8 @@ func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
 }
 
 func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
-	x.logs.refresh(x.auditLog.log.Signed.Size) // a broker that was behind can now vouch for the folder too
+	// Fetch the checkpoints again, so that the folder can include those of brokers that have caught up in the meantime.
+	x.logs.refresh(x.auditLog.log.Signed.Size)
 	var others []evidence.AuditLog
 	for _, r := range x.logs.reaching(0) {
 		others = append(others, evidence.AuditLog{Signed: r.Signed, Source: r.Source})

@@ -22,8 +22,9 @@ func (s *Selection) Fleet() *summary.Follower {
 	return cmp.Or(s.fleet.history, summary.NewFollower(s.chain))
 }
 
-// EachEarlierMode calls take, in order, for the verified readiness reports that the given hosts sent before the period.
-// The hosts must be in Fleet. It does not read the archive.
+// EachEarlierMode is for finding out whether hosts were enforcing or observing when the period began. It calls take, in
+// order, for each verified readiness report that the hosts sent before the period. The hosts must be among those that
+// the Fleet method returns. It does not read the archive.
 func (s *Selection) EachEarlierMode(hosts []statement.HostName, take func(summary.Event)) error {
 	if len(hosts) == 0 || s.log.First() >= s.auditLog.Head.Size {
 		return nil

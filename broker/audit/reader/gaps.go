@@ -15,9 +15,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// This file is the only place that works out what the audit log may lack in a period. findGaps never sees the user or
-// role of a question, so no filter can turn one of its checks off. Only afterwards are the gaps dropped that could not
-// hide a matching row.
+// This file is the only place that finds gaps: events that may be missing from the audit log in a period. findGaps is
+// not given the query's user or role, so that no filter can turn off one of its checks. Gaps that cannot affect the
+// query's result are dropped afterwards.
 
 // Gaps is what the audit log may lack in a period.
 type Gaps struct {
@@ -26,7 +26,8 @@ type Gaps struct {
 	logged map[broker.Stem]bool // the grants that the log does have
 }
 
-// gaps returns the gaps that could hide a row of the answer. Call it after Grants.
+// gaps returns the gaps in the audit log that could hide a grant or session that matches the query. Call it after
+// Selection.Grants.
 func (x *gatherer) gaps() (Gaps, error) {
 	s := x.auditLog
 	if s.ID != "" { // a query by ID matches only one row, whose own verdict already covers its hosts' reports
@@ -40,7 +41,8 @@ func (x *gatherer) gaps() (Gaps, error) {
 	}
 	unreachable := x.outOfReach(found.Reasons)
 	found.Reasons = slices.DeleteFunc(found.Reasons, func(gap verdict.Reason) bool {
-		// Keep GrantMissing gaps, because an unlogged grant may have ignored the policy.
+		// Drop the gaps on hosts where the policy allows no matching access. Keep GrantMissing gaps even there, because
+		// a grant that was never logged may not have followed the policy.
 		return unreachable[gap.Host] && gap.Code != GrantMissing
 	})
 	return found, nil
@@ -89,8 +91,9 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 		s.log.Name, last.Head().At), nil
 }
 
-// Restores returns a gap for the time between each backup and its restore, if that overlaps the period. Lost host
-// reports can be detected, but lost requests, unused grants and blocks cannot, so every restore is a gap.
+// Restores returns a gap for each restore from backup that affects the period. The gap runs from the end of the backup
+// to the restore. Every restore counts, because nothing would reveal a lost request, block or unused grant. Only lost
+// host reports can be detected.
 func (s *Selection) Restores() (found []verdict.Reason, _ error) {
 	first, err := s.firstAt(s.Since, 0)
 	if err != nil {
@@ -115,7 +118,8 @@ func (s *Selection) Covered() summary.Question {
 	}
 	q.Until = min(q.Until, s.now)
 	if isCopy := s.log.index == nil; isCopy && s.auditLog.Head.Size > 0 {
-		if last, err := s.event(s.auditLog.Head.Size - 1); err == nil { // an error here also makes the answer itself fail
+		// The error can be ignored here, because the query itself fails with it too.
+		if last, err := s.event(s.auditLog.Head.Size - 1); err == nil {
 			q.Until = max(q.Since, last.Head().At)
 		}
 	}

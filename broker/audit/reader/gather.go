@@ -71,8 +71,9 @@ type subject struct {
 	anchored     map[statement.RecordingID]bool
 }
 
-// begin reads the events of the accesses and of their extensions. The known argument must include every extension that
-// began before the time in the searched argument.
+// begin starts gathering the events of some grants or sessions, and of the grants that extend them. The known argument
+// lists the grants that the caller has already found. It must include all extensions that began before the time
+// searched, because begin looks only for later ones.
 func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.Time) (*gathering, error) {
 	g := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}
 	owners := map[uint64]*subject{}
@@ -128,7 +129,8 @@ func (s *subject) add(index uint64, e event.Event) {
 	}
 }
 
-// addExtensions adds the requests and decisions of the grants under which the subjects' sessions continued.
+// addExtensions adds the requests and approvals of any grants that extend the grants being gathered. They are needed
+// because sessions continue under an extension.
 func (g *gathering) addExtensions(searched statement.Time) error {
 	extensions := map[broker.GrantID][]*summary.Access{}
 	q := summary.Question{}
@@ -238,7 +240,8 @@ func (g *gathering) addSelected(s *subject) error {
 
 	all := g.members.all
 	g.shared.LastRevisions[s.ID] = all.RevisionAt(s.until - 1)
-	// Also select machines that had already left, so that package hostverify can verify their departure.
+	// Search from time 0, to include machines that were removed or dropped before the grant began. Package hostverify
+	// then verifies that they really were gone.
 	selects := all.Selector(s.Access, 0, s.until-1)
 	for host := range all.Machines {
 		if selects(host) {

@@ -18,7 +18,8 @@ func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access
 			continue
 		}
 		grants = append(grants, a)
-		reports += len(a.Events) + 3*(a.SudoRuns-a.SummedRuns) // a batch has three reports for each run
+		// Estimate the number of reports. One event can be a batch of many sudo runs, with three reports for each run.
+		reports += len(a.Events) + 3*(a.SudoRuns-a.SummedRuns)
 		if reports >= limit {
 			groups = append(groups, grants)
 			grants = nil

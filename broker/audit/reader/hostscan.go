@@ -14,7 +14,7 @@ import (
 type hostScan struct {
 	host  statement.HostName
 	since statement.Time
-	take  func(event.Event) (isDone bool) // gets the host's reports and renewals
+	take  func(event.Event) (isDone bool) // gets the host's reports, and the events that change its enrolment
 
 	next   uint64 // the index of the next event to read
 	isDone bool
@@ -31,7 +31,9 @@ func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 	if s.index == nil || (s.indexes != nil && s.indexes.isGone) {
 		return s.scanTogether(scans, 0)
 	}
-	if len(scans) > fewHosts { // the earliest scans use the index, because they may begin long before the rest
+	// With many hosts, share one pass over the log. Leave the earliest scans to the index lookups below, because they
+	// may begin long before the rest and would make that pass much longer.
+	if len(scans) > fewHosts {
 		if err := s.scanTogether(scans[fewHosts:], horizon); err != nil {
 			return err
 		}

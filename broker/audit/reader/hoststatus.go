@@ -13,8 +13,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file decides whether a machine may still hold unsent reports from a period, if it has sent no later report. An
-// idle host writes nothing to the audit log, so the evidence is the tally in its status: a signed count of its reports.
+// This file decides whether a machine that has sent nothing since a period may still hold unsent reports from it. The
+// audit log cannot tell, because an idle host also sends nothing. So we use the host's live status, which has a signed
+// count of the reports that it has made (a tally).
 
 // hostStatuses is the newest status of each host, as one broker shows it.
 type hostStatuses struct {
@@ -58,8 +59,10 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	return t, true
 }
 
-// verifiedUpTo implements verify.Input.VerifiedUpTo. It returns the oldest acceptable time for a host's signed report
-// count, instead of the time at which this host signed. That way, one time is valid for every host in the answer.
+// verifiedUpTo returns the time up to which the log is proved to have all of a host's reports, or zero if there is no
+// proof. The proof is a report count that the host signed within the last hostverify.Slack. The result is the start of
+// that interval and not the time of signing, so that it is the same for every host. It implements
+// verify.Input.VerifiedUpTo.
 func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
 	s := x.auditLog
 	m := machine{name: r.Host.Name()}
@@ -93,7 +96,7 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		from = max(from, tally.At)
 	}
 
-	next := "" // empty means the default advice for an enrolled host
+	next := "" // The advice to show to the user. If it stays empty, the default advice for an enrolled host is used.
 	silent := func(format string, args ...any) []verdict.Reason {
 		when := "before " + end.String()
 		from = min(from, end)

@@ -28,9 +28,9 @@ type Answer struct {
 	Verdict verdict.Verdict
 }
 
-// Answer returns the same accesses as Grants, but verifies them. It checks each grant against its signed request,
-// approvals, end and review, and the hosts' reports against their enrolments and signatures. It does not fetch
-// recordings. If keep is not nil, it filters the result.
+// Answer returns the same grants and sessions as the Grants method, each with a verdict. It checks each grant against
+// its signed request, approvals, end and review. It checks each host report against the host's enrolment and signature.
+// It does not fetch recordings. If the keep function is not nil, it filters the result.
 func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*summary.Access) (Answer, error) {
 	defer s.showProgress("verifying the hosts' reports")()
 	all, err := s.Grants()
@@ -47,7 +47,8 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	if err == nil {
 		own, err = x.judge(all)
 	}
-	if err := s.logs.tolerateArchive(err); err != nil { // the grants were listed without the archive, so they can still be shown
+	// If verifying needs an archive that cannot be read, still return the grants, with an incomplete verdict.
+	if err := s.logs.tolerateArchive(err); err != nil {
 		return Answer{}, err
 	}
 
@@ -79,8 +80,9 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	return a, err
 }
 
-// Join is Verdict.And for two verdicts that may share reasons, such as a gap in a host's reports that concerns both the
-// period and a grant. The reason that names the grant is kept.
+// Join combines the verdict on a period with the verdict on its grants, like Verdict.And, but without duplicate
+// reasons. For example, both may mention the same gap in a host's reports. Join then keeps the version that names the
+// grant.
 func Join(period, grants verdict.Verdict) verdict.Verdict {
 	key := func(r verdict.Reason) verdict.Reason {
 		if r.Host != "" && r.Until != 0 {
@@ -100,8 +102,8 @@ func Join(period, grants verdict.Verdict) verdict.Verdict {
 func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
 	verdicts := map[*summary.Access]verdict.Verdict{}
 	for _, group := range groupsOf(accesses, cmp.Or(x.auditLog.groupReports, groupReports)) {
-		// The list already has all extensions up to the end of the period, because an extension has the same user and
-		// role as its grant.
+		// There is no need to search for extensions before the end of the period. An extension has the same user and
+		// role as its grant, so the query has already found those.
 		searched := cmp.Or(x.auditLog.Until, math.MaxInt64)
 		if x.auditLog.ID != "" {
 			searched = group[0].From
@@ -128,7 +130,8 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 	return verdicts, nil
 }
 
-// openAccess verifies an access. A grant that was ended early should not be open anywhere, so it is never "verified so far".
+// openAccess verifies a grant or session. A grant that is still running can be shown as "verified so far". That is
+// turned off for a revoked or returned grant, which should no longer be running on any host.
 func openAccess(log *verify.Log, a *summary.Access, listed []verify.Listed) *verify.Access {
 	proven := log.Open(a.ID, listed)
 	if a.State == string(broker.PhaseRevoked) || a.State == string(broker.PhaseReturned) {
@@ -157,7 +160,8 @@ func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
 	return found, err
 }
 
-// periodVerdict returns the verdict on everything but the rows: the log itself, its gaps, and the grants that ended early.
+// periodVerdict returns the verdict on the period as a whole, leaving out the listed grants and sessions. It covers the
+// log itself, its gaps, and the grants that were ended before the period but may still have been in use.
 func (x *gatherer) periodVerdict(gaps Gaps) (verdict.Verdict, error) {
 	logs := x.auditLog.logs
 	unconfirmed, err := x.checkEndedEarly()

@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// keeper collects one host's reports from around the time of some grants or sessions. For each grant or session, it
-// keeps everything from the last report before its start to the first report that can prove its end. Package hostverify
-// verifies the result.
+// keeper picks out those reports of one host that package hostverify needs in order to verify some grants or sessions.
+// For each, it keeps an unbroken run of reports. The run starts with the last report before the grant or session began,
+// and stops at the first report that proves that it is over.
 type keeper struct {
 	host     statement.HostName
 	waiting  []*subject // subjects that have not started yet, sorted by start
@@ -26,8 +26,10 @@ type keeper struct {
 // watch tracks a grant or session whose reports are being kept.
 type watch struct {
 	*subject
-	sessions map[string]bool // the sessions that were opened under the subject
-	isShared bool            // a sudo run in another grant's session may be reported after this grant ends
+	sessions map[string]bool // the IDs of the sessions that were opened under this access
+	// This grant was used for sudo in a session of another grant. Such a run can be reported after this grant's end, so
+	// the report of the end does not stop the scan.
+	isShared bool
 	isEnded  bool
 	closing  *hostverify.Closing
 }
@@ -45,7 +47,8 @@ func newKeeper(host statement.HostName, subjects []*subject, lead statement.Seco
 	return k, max(1, k.waiting[0].start.Add(-lead))
 }
 
-// take is the callback for a hostScan. It stops early, with isRooted false, if the scan began too late.
+// take is the hostScan callback that processes the host's next event. If the scan began too late to see the last report
+// before the first grant, it stops the scan and leaves isRooted false. The caller then retries from an earlier time.
 func (k *keeper) take(e event.Event) (isDone bool) {
 	r := claimedReport(e)
 	if r.Host != k.host {

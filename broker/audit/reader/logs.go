@@ -173,7 +173,9 @@ func (l *Logs) AwaitNewest(ctx context.Context) error {
 		return err
 	}
 	cluster, err := brokers.Cluster(ctx)
-	if cluster.Rules > event.Rules { // checked here, because an indexed search would skip the event that raised the rules version
+	// Refuse a log whose rules version is too new for this release. Reading the log might not reveal that, because a
+	// search by index skips the event that raised the version.
+	if cluster.Rules > event.Rules {
 		return verifylog.TooOld("the audit log", fmt.Errorf("a broker reports rules version %d", cluster.Rules))
 	}
 	if err != nil {
@@ -223,8 +225,9 @@ func (l *Logs) longest() Log {
 	return slices.MaxFunc(valid, func(a, b Log) int { return cmp.Compare(a.Signed.Size, b.Signed.Size) })
 }
 
-// Checks returns what verifylog.Verify needs to verify one log against the other brokers' checkpoints and the saved
-// ones. It leaves out brokers that are ahead: they are compared where their own log is verified.
+// Checks builds the input to verifylog.Verify for one broker's log, including the other brokers' checkpoints and the
+// saved checkpoints. It leaves out brokers with a longer log, because that comparison is made when the longer log is
+// verified.
 func (l *Logs) Checks(of Log) verifylog.AuditLog {
 	checks := verifylog.AuditLog{Source: of.Source, Signed: of.Signed, Before: l.saved, Pinned: l.config.Chain(), Now: l.config.clock()}
 	for _, r := range l.reaching(0) {

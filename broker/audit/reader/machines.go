@@ -12,8 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// machine is one identity that was enrolled under a host's name, with what its reports have shown about a period. Only
-// reports that it signed count, so a forged one leaves a gap.
+// machine tracks the reports of one machine during a period. A host name can belong to several machines over time, each
+// with its own identity key. Reports that are not signed with this machine's key are ignored, so a forged report shows
+// up as a gap.
 type machine struct {
 	name            statement.HostName
 	enrolled        statement.Time   // when the machine first enrolled
@@ -25,12 +26,14 @@ type machine struct {
 
 // progress is what one pass over a machine's reports has found.
 type progress struct {
-	last       statement.Report // the report with the highest sequence number
-	heard      statement.Time   // when the machine's last report was logged
-	inOrder    statement.Time   // the time of the last report that cannot have been sent ahead of older reports
-	hasTallies bool             // the agent is new enough to sign a count of its reports
-	isClosed   bool             // the machine has sent an in-order report from after the period
-	isUnrooted bool             // the pass began too late to tell whether the period's first reports are missing
+	last  statement.Report // the report with the highest sequence number
+	heard statement.Time   // when the machine's last report was logged
+	// The time of the last report that was sent in order, which proves that all older reports had been sent.
+	inOrder    statement.Time
+	hasTallies bool // the agent is new enough to sign a count of its reports
+	// The machine has sent all its reports from the period, as proved by a later report that it sent in order.
+	isClosed   bool
+	isUnrooted bool // the pass began too late to tell whether the period's first reports are missing
 	gaps       []verdict.Reason
 }
 
@@ -42,7 +45,9 @@ func machinesIn(name statement.HostName, all hostverify.Machines, since, end sta
 		}
 		enrolled := all.Of(last.Identity)[0].From
 		usableUntil := last.Until
-		if last.IsDropped { // a dropped host can rejoin its pool without an operator for MaxPoolToken
+		// A host that was dropped from its pool may still be in use, because it can rejoin by itself until MaxPoolToken
+		// has passed.
+		if last.IsDropped {
 			usableUntil = min(last.Until.Add(statement.MaxPoolToken), cmp.Or(last.Removed, broker.Never))
 		}
 		if enrolled <= end && usableUntil > since {
@@ -68,11 +73,15 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 
 	missed := r.Sequence - m.last.Sequence - 1
 	from := cmp.Or(m.last.At, m.enrolled)
-	if from >= p.end { // the last report may have been sent ahead of older reports from the period
+	// The previous report is from after the period, but may have overtaken older reports. So date any gap from the last
+	// report that was sent in order.
+	if from >= p.end {
 		from = m.inOrder
 	}
 	isLate := max(e.At, r.Created) >= p.since
-	if m.last.Sequence == 0 && m.enrolled < p.from && missed > 0 { // the previous report is from before the start of this pass
+	// This is the first report that the scan has seen, so the lower numbers may just be from before the scan began. Use
+	// the brokers' count of missed reports instead.
+	if m.last.Sequence == 0 && m.enrolled < p.from && missed > 0 {
 		m.isUnrooted = isLate && !p.isLast
 		missed = e.Missed
 		from = 0
@@ -99,8 +108,9 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 // daily.
 const maxSilence = 2 * statement.Day
 
-// readReports feeds each machine its reports, starting a few days before the period, or from the oldest event if isLast
-// is set. The machines must be sorted by name. It does not open the archive just to look back before the period.
+// readReports scans the log, and passes each report to its machine's see method. The machines must be sorted by name.
+// The scan starts a few days before the period or, on the final attempt (isLast), at the oldest event. It never opens
+// the archive just to read events from before the period.
 func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool) error {
 	var earliest statement.Time
 	if first := s.log.First(); first > 0 && first < s.auditLog.Head.Size && len(all) > 0 {
@@ -119,8 +129,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 			all[n].progress = progress{}
 			p.from = min(p.from, all[n].Until)
 		}
-		// Read at least the last three days. That time includes a readiness report from every host that was not silent
-		// for two days.
+		// Start at least three days ago. The scan then sees a readiness report from every host, except hosts that were
+		// silent for two days.
 		p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day)))
 		if isLast {
 			p.from = earliest
@@ -131,7 +141,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 	return s.scanHosts(scans, end.Add(maxSilence))
 }
 
-// scanOf returns the scan for the machines of one name.
+// scanOf returns a scan that reads the reports logged under one host name, and passes them to all machines that have
+// had that name.
 func (p pass) scanOf(machines []*machine) *hostScan {
 	return &hostScan{host: machines[0].name, since: p.from, take: func(e event.Event) bool {
 		reported, isReport := e.(*event.HostReported)
@@ -142,7 +153,8 @@ func (p pass) scanOf(machines []*machine) *hostScan {
 		for _, m := range machines {
 			m.see(p, reported, signed)
 		}
-		// If the brokers' clocks were ahead, a machine's own report can be dated after its removal.
+		// Stop once each machine has sent all its reports from the period, or has been removed. Keep going past a
+		// removal while the machine's own reports still appear, which happens if the brokers' clocks were ahead.
 		mayReportMore := func(m *machine) bool { return !m.isClosed && max(m.Until, m.heard) >= reported.At }
 		return !slices.ContainsFunc(machines, mayReportMore)
 	}}

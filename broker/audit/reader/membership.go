@@ -60,7 +60,9 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 	}
 	m.events[host] = found
 
-	if slices.ContainsFunc(found, isDeparture) { // verifying a machine that has left needs loggedUnder, which readAll fills
+	// To verify a machine that was removed or dropped, we need the policy revision under which its events were logged.
+	// Only readAll finds that out.
+	if slices.ContainsFunc(found, isDeparture) {
 		err = m.readAll()
 	}
 	if errors.Is(err, ErrNeedsArchive) {
@@ -93,8 +95,9 @@ func (m *membership) readPlan(p plan) error {
 	events := map[statement.HostName][]event.Event{}
 	all := summary.NewFollower(m.selection.chain)
 	var newest uint64
-	// Messages for which the policy revision in force is not known yet. The revision is inferred from the next
-	// PolicyAdopted event, because a broker's index could omit earlier such events.
+	// undated holds the messages seen since the last PolicyAdopted event. When revision N is adopted next, they are
+	// taken to have been logged under N-1. The last revision seen is not reliable, because a broker's index could omit
+	// revisions.
 	var undated []statement.Hash
 
 	err := m.selection.read(p, func(e event.Event) error {

@@ -51,7 +51,9 @@ func (f *grantFinder) check(host statement.HostName, r statement.Report, isCover
 
 	switch isOpened, isFiled := f.grants[id.Stem()]; {
 	case isActivity(r) && !(isOpened && isCovered):
-	case r.What == statement.GrantEnded && !isFiled && f.Host == "": // a host also ends grants that no longer select it
+	// A host also reports the end of grants that no longer select it. So an end reveals a missing grant only if its
+	// request was not found, and no host filter could have hidden the request.
+	case r.What == statement.GrantEnded && !isFiled && f.Host == "":
 		what = "the end of"
 	default:
 		return

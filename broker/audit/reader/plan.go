@@ -158,11 +158,12 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 	return restores, err
 }
 
-// firstAt returns the index of the first event at or after a time. For a zero time, it returns its second argument.
+// firstAt returns the index of the first event at or after a time. If the time is zero, it returns the without
+// argument.
 //
-// If the brokers' clocks were ahead, a restore sets the log's time back. Events that are dated too late are then
-// treated as if they happened at that restore. If the restores are not passed, the result can be too early, but never
-// too late.
+// Event times normally only increase. But if the brokers' clocks were ahead, a restore sets the time back, and the
+// events that are dated too late then count as having happened at that restore. A caller that does not pass the
+// restores may get an index that is too low, but never one that is too high.
 func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event.Header) (index uint64, err error) {
 	if at == 0 {
 		return without, nil

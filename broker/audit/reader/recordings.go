@@ -34,7 +34,8 @@ func (s *Selection) Recordings(ctx context.Context) (*Recordings, error) {
 	return all, err
 }
 
-// learnAdoptions reads when the policy's revisions were adopted, which decides whether a deleted chunk had expired.
+// learnAdoptions reads when each policy revision was adopted. That shows which retention period applied at what time,
+// and so whether brokers were allowed to delete a missing chunk.
 func (x *gatherer) learnAdoptions() error {
 	err := x.members.readAll()
 	if err == nil {
@@ -65,12 +66,12 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, 
 	return g, in, cmp.Or(err, ctx.Err())
 }
 
-// Each verifies the accesses, followed by the grants that appear only in a broker's list of recordings, and calls take
-// for each. While take runs, Stores works for that access. It skips accesses that, according to the policy and the
-// reports, cannot have recordings.
+// Each verifies the given grants and sessions, and calls take for each. It then does the same for the grants that
+// appear only in a broker's list of recordings. Inside take, the Stores method gives access to that grant's or
+// session's recordings.
 //
-// It returns the number skipped, and the verdict on everything that take did not get: the log, the period's hosts, and
-// the skipped accesses.
+// Each skips those that cannot have recordings, according to the policy and the hosts' reports, and returns their
+// number. The returned verdict covers the log, the period's hosts, and the skipped grants and sessions.
 func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take func(*verify.Access) error) (int, verdict.Verdict, error) {
 	gaps, err := s.gaps()
 	if err != nil {
@@ -178,8 +179,9 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 	return all, err
 }
 
-// mayBeRecorded reports whether an access could have recordings under any revision. Even if its role was never
-// recorded, a sudo run is recorded when another grant of the same user requires that.
+// mayBeRecorded reports whether any policy revision could have caused a grant or session to be recorded. A grant with
+// sudo runs counts even if its role is never recorded, because another grant of the same user can require those runs to
+// be recorded.
 func mayBeRecorded(chain policy.Chain, a *summary.Access) bool {
 	for doc := range chain.Versions(1, policy.TopicRole(a.Role), policy.TopicRecordings) {
 		if doc.Roles[a.Role].Record != policy.RecordNone ||

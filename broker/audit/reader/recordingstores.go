@@ -38,9 +38,9 @@ type recordingKey struct {
 	id   statement.RecordingID
 }
 
-// listedGrants returns the grants for which any broker has a recording from the period. All brokers are asked, so that
-// a single broker cannot hide a grant. The lists have no user or role to filter by. The newest recordings are skipped,
-// because their grants may not be in the log yet.
+// listedGrants returns the IDs of the grants for which any broker has a recording from the period. It asks all brokers,
+// so that a single broker cannot hide a grant. It ignores the query's user and role, because brokers do not list those
+// with a recording. It skips the newest recordings, whose grants may not be in the log yet.
 func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 	q := s.auditLog.Question
 	grants := map[string]bool{}
@@ -151,7 +151,8 @@ func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []v
 	return all
 }
 
-// findUnder finds the recordings that a host stored under another grant than the one that allowed them.
+// findUnder asks the broker for the host's recordings under the grant rec.Under, and adds them to b.places. It is
+// needed when one grant allowed a session, but the host stored the recording under a different grant.
 func (b *brokerStore) findUnder(ctx context.Context, rec *verify.Recording) error {
 	seen := 0
 	known := maps.Clone(b.places)

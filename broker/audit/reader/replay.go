@@ -177,8 +177,8 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 	return log, nil
 }
 
-// addIfAbout keeps an event if it matches id. Events of other requests and sessions are not passed to the follower, so
-// that its memory does not grow with the log.
+// addIfAbout adds an event to l if it is about the request or session with this id. The Follower remembers the requests
+// and sessions that it sees, so it is not shown the others. That keeps memory use independent of the log's size.
 func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event) {
 	q := summary.Question{ID: id}
 	row := summary.Of(e.Event)
@@ -192,8 +192,8 @@ func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event)
 	}
 }
 
-// refusedStem returns the stem of the request that a refused message was about, or "" if the event is not such a
-// refusal.
+// refusedStem returns the request that a refused message was about, as an ID without its r- prefix. It returns "" if
+// the event is not the refusal of such a message.
 func refusedStem(e event.Event) broker.Stem {
 	refused, is := e.(*event.StatementRefused)
 	if !is {
@@ -240,7 +240,8 @@ func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 		found[1].Request())
 }
 
-// VerdictOn combines the verdict on a history's log with the verdict on its grant or session, if there is one.
+// VerdictOn returns the overall verdict for a result of Logs.History. It covers both the audit log and the grant or
+// session that the history is about, if there is one.
 func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error) {
 	if h.Err != nil {
 		return h.Verdict, nil
@@ -264,7 +265,8 @@ func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error
 	return l.Verdict(), nil
 }
 
-// checkUnused returns the verdict on a request that the log shows no grant for. No host may report that it was used.
+// checkUnused returns the verdict on a request that, according to the log, was never granted. The verdict is incomplete
+// if a host nevertheless reports a login or sudo run under it.
 func checkUnused(h History) verdict.Verdict {
 	for _, row := range h.Rows {
 		if r := row.Report(); r.Grant != "" && isActivity(r) {

@@ -44,8 +44,8 @@ func (x *Reports) hasHost(name statement.HostName) bool {
 	return has
 }
 
-// fetchScope fetches the hosts that the grant names or selects, unless it has already done so. If the grant is
-// unproved, it fetches every host.
+// fetchScope fetches the hosts that the grant covers, unless it has already done so. If the grant could not be verified
+// and its hosts are unknown, it fetches every host.
 func (g *GrantReports) fetchScope(ctx context.Context) error {
 	if g.hasScope {
 		return nil
@@ -68,7 +68,9 @@ func (g *GrantReports) fetchReporters(ctx context.Context, names []statement.Hos
 		_, invalid := statement.ParseHostName(string(name))
 		return invalid != nil || g.unverified[name] || g.hasHost(name)
 	})
-	if len(names) > 0 && len(g.hosts)+len(names) > ManyHosts { // brokers up to 0.3.0 answer each search with the whole list
+	// With many hosts, fetch all of the grant's hosts at once to avoid repeated searches. Brokers up to 0.3.0 answer
+	// every search with the whole host list.
+	if len(names) > 0 && len(g.hosts)+len(names) > ManyHosts {
 		if err := g.fetchScope(ctx); err != nil {
 			return err
 		}

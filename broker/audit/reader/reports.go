@@ -23,12 +23,15 @@ import (
 
 // Reason codes for users who cannot read the audit log, and so depend on the reports that one broker returns.
 const (
-	LogNotRead       verdict.Code = "log-not-read"      // one broker chose the reports, and could have left some out
+	// The reports came from a single broker instead of from the audit log, so some could have been left out.
+	LogNotRead       verdict.Code = "log-not-read"
 	ReportUnverified verdict.Code = "report-unverified" // a report is not signed by an enrolled host of the grant
-	GrantUnverified  verdict.Code = "grant-unverified"  // the grant could not be proved as it was first approved
+	// The signed request and approvals could not be verified, so it is unknown what exactly was approved.
+	GrantUnverified verdict.Code = "grant-unverified"
 )
 
-// activityTimeout is how long a broker may search its log without showing a new report that verifies.
+// activityTimeout limits how long fetch keeps asking a broker for pages of reports. The time restarts whenever a page
+// has a new, valid report.
 const activityTimeout = 20 * time.Second
 
 // reportSource is the part of the broker's API that a grant's holder and approvers may call.
@@ -72,8 +75,10 @@ type GrantReports struct {
 	request   client.Request
 	isClaimed bool // the grant is only the broker's claim; see UnverifiedGrant
 
-	isProved bool                        // the prove method has run
-	grant    broker.Grant                // the grant with the most access that it could have given; zero if it is unproved
+	isProved bool // the prove method has run
+	// The grant, with the most hosts and the longest window that it could have had. It is zero if nothing about the
+	// grant was verified.
+	grant    broker.Grant
 	revision uint64                      // the oldest revision that proves the grant
 	covers   func(hostverify.Host) error // checks that a host could have honoured the grant
 	unproved []verdict.Reason
@@ -112,7 +117,8 @@ func (g *GrantReports) prove(ctx context.Context) {
 	g.isProved = true
 
 	r := g.request
-	chain, _ := g.client.ChainFor(ctx, broker.SignInsOf(r.Dossier)...) // without a provider's keys, the proof fails below
+	// Fetch the identity providers' keys. The error can be ignored, because ProveGrant fails if a key is missing.
+	chain, _ := g.client.ChainFor(ctx, broker.SignInsOf(r.Dossier)...)
 	proved, err := hostverify.ProveGrant(hostverify.Trust{Chain: chain}, r.Dossier)
 	if err == nil {
 		g.grant = proved.Body()
@@ -136,7 +142,8 @@ func (g *GrantReports) prove(ctx context.Context) {
 
 	g.grant = *r.Grant
 	if slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Unverified != nil }) {
-		// Anybody could have made an unverified approval, so it must not narrow the grant.
+		// Assume all the hosts and time that were requested. An approval can reduce them, but an unverified approval
+		// may be forged.
 		g.grant.Hosts = r.Hosts
 		g.grant.Labels = r.Labels
 		g.grant.Until = max(g.grant.Until, g.grant.From.Add(r.Duration))
@@ -190,8 +197,8 @@ func (g *GrantReports) fetchPage(ctx context.Context, deadline time.Time) (api.A
 	return g.brokers.Activity(ctx, g.id, g.after)
 }
 
-// SkipEnds makes ReadActivity leave out the reports of the grant's end, of which every host sends one. No host counts as
-// confirmed afterwards, so read the end first.
+// SkipEnds makes ReadActivity leave out the reports that the grant has ended, which can be many because every host
+// sends one. ReadEnd needs those reports, so call it before SkipEnds.
 func (g *GrantReports) SkipEnds() { g.skipsEnds = true }
 
 // ShowProgress advances a progress bar by each signed message that is checked from now on.
@@ -280,8 +287,8 @@ func (g *GrantReports) add(r *shownReport) {
 type Activity struct {
 	Reports []statement.Report // oldest first, with batches unpacked
 
-	// Verdict always has the reason LogNotRead, so it is never verified. A host numbers its reports across all grants,
-	// and only the whole log shows that none is missing.
+	// Verdict is at best incomplete, with the reason LogNotRead. A host numbers its reports in one sequence for all
+	// grants, so one grant's reports cannot show that none is missing. That takes the whole log.
 	Verdict verdict.Verdict
 }
 

@@ -16,8 +16,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// This file compares what the row of a grant or session shows with what signatures prove. The row is made from fields
-// that brokers write beside the signed messages.
+// This file checks the row that is displayed for a grant or session against the signed messages. The check is needed
+// because the row is built from unsigned fields, which brokers add to the events.
 
 // checkRow returns what is wrong with a row.
 func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *verify.Access) (found []verdict.Reason, _ error) {
@@ -47,14 +47,15 @@ func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *
 	return found, nil
 }
 
-// reportKey tells a host's reports apart, except for some within one batch.
+// reportKey identifies a host report. Reports in the same batch can have the same key.
 type reportKey struct {
 	host     statement.HostName
 	sequence uint64
 	at       statement.Time
 }
 
-// countUnlisted counts the verified reports about an access that are missing from the events of its row.
+// countUnlisted returns how many verified host reports about a grant or session are missing from own, the events that
+// are displayed for it.
 func countUnlisted(row *summary.Access, own []event.Event, proven *verify.Access) (n int) {
 	listed := map[reportKey]bool{}
 	for _, e := range own {
@@ -93,7 +94,8 @@ func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err 
 		err = cmp.Or(err, errRead)
 		causes = append(causes, cause)
 		if ended := summary.SubjectOf(cause).Stem; ended != "" {
-			// Called only for its side effect, which adds the chain of requests to the causes.
+			// The cause may have ended an earlier grant that this one extends. Extends walks back to that grant, and
+			// addRequest adds each request on the way to causes. The result is not needed.
 			eventcheck.Extends(broker.GrantID(a.ID), ended.Grant(), addRequest)
 		}
 	}

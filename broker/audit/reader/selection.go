@@ -166,11 +166,13 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	if err != nil {
 		return err
 	}
-	// With a host filter the scan cannot stop early, because the host may have enrolled after the period.
+	// Without an index, stop reading at the end of the period. A query for one host must read on, because the host may
+	// have enrolled after the period.
 	if p.index == nil && !s.Late && s.Host == "" {
 		p.stop = p.end
 	}
-	// With a host filter, read from the start, because the host's labels may be very old.
+	// Without an index, skip the events that are too old to belong to a grant in the period. A query for one host must
+	// read from the start, because the host may have got its labels long ago.
 	if p.index == nil && s.Host == "" && s.Since != 0 {
 		if p.start, err = s.firstAt(max(1, s.Since.Add(-policy.MaxWindow-statement.Day)), 0); err != nil {
 			return err

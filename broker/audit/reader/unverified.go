@@ -15,14 +15,16 @@ import (
 // UnverifiedGrant is a grant that depends on an SSO token whose signing key this computer cannot get. A broker could have
 // made it up. It is not a client.Request, so it can be shown and ended, but never approved or used to log in.
 type UnverifiedGrant struct {
-	Stem    broker.Stem
-	Claimed statement.Request // the unverified request; Stem is its hash, so no grant with that ID has more hosts or time
+	Stem broker.Stem
+	// The unverified request. A grant's ID is the hash of its request, so a real grant with this ID cannot have more
+	// hosts or time than this.
+	Claimed statement.Request
 	View    api.GrantView
 	Cause   error
 }
 
-// AsUnverified wraps a grant that a broker shows, if the client refused it because an identity provider's key is
-// missing.
+// AsUnverified returns a broker's view of a grant as an UnverifiedGrant. The cause argument is the error from verifying
+// the grant. The result is false unless that error is a missing identity provider key.
 func AsUnverified(view api.GrantView, cause error) (UnverifiedGrant, bool) {
 	if !errors.Is(cause, idtoken.ErrNoKey) {
 		return UnverifiedGrant{}, false
@@ -53,8 +55,9 @@ func (u UnverifiedGrant) IsOpen() bool {
 	return u.View.Phase == broker.PhaseActive || u.View.Phase == broker.PhaseWaiting
 }
 
-// OfUnverified returns the reports about an unverified grant. It assumes the most that the request could have given, so
-// that a broker cannot excuse a host from confirming the end, or claim that the window is over.
+// OfUnverified returns the reports about an unverified grant. It assumes that the grant has all the requested hosts and
+// the latest possible end. Otherwise a broker could claim that a host need not confirm the end, or that the window is
+// already over.
 func (x *Reports) OfUnverified(u UnverifiedGrant) *GrantReports {
 	r := u.Claimed
 	widest := broker.Grant{ID: u.Stem.Grant(), Person: r.Person, Role: r.Role, Hosts: r.Hosts, Labels: r.Labels,
@@ -71,5 +74,6 @@ func (x *Reports) OfUnverified(u UnverifiedGrant) *GrantReports {
 	return g
 }
 
-// errNoWitness keeps a made-up grant without hosts from counting as confirmed.
+// errNoWitness is returned for an unverified grant that covers no known host. Without this error, a grant that a broker
+// made up would count as ended on all its hosts, because it has none.
 var errNoWitness = errors.New("the grant is unverified, and covers no known host")

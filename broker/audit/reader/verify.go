@@ -132,7 +132,8 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 
 	isUnread := errors.Is(err, event.ErrUnknownVersion) || broker.KindOf(replayError(r, err)) == broker.Unavailable
 	isDamaged := strings.Contains(err.Error(), tiles.BeingRepaired)
-	// Logs that contradict each other fail even if they could not be replayed.
+	// If the log could not be read, return that error instead of a failed verdict. But a log whose checkpoint
+	// contradicts another broker's has failed in any case.
 	if isUnread && !isDamaged && x.compareBrokers(r) == nil {
 		return v, replayError(r, err)
 	}
@@ -174,8 +175,8 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 	return cmp.Or(err, whole.CheckHosts())
 }
 
-// DescribeRestore describes a restore for users. It names the operator, since only they can have left out earlier
-// events.
+// DescribeRestore describes a restore from backup for users. It names the operator who made the restore, because only
+// that operator could have left events out of the restored log.
 func DescribeRestore(r verifylog.Restored) string {
 	text := fmt.Sprintf("epoch %d begins at event %d: %s restored the brokers from a backup: %s", r.Epoch, r.Index, r.Person, r.Why)
 	if r.Despite != "" {

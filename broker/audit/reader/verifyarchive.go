@@ -16,8 +16,10 @@ import (
 
 // soundPeriods holds the archive's periods that passed verification.
 type soundPeriods struct {
-	archive *archive.Archive              // nil if no archive was read
-	upTo    map[uint64]verifylog.Verified // running totals by the end of each period; a lost period resets them
+	archive *archive.Archive // nil if no archive was read
+	// The cumulative result up to the end of each period, keyed by the log's size there. It starts again from zero
+	// after a period whose events were lost.
+	upTo map[uint64]verifylog.Verified
 }
 
 // Damaged is one file of the archive that is altered, truncated or missing.
@@ -70,7 +72,9 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 	}
 
 	result, problems := archiveResult(at, a.Newest(), sum, damage)
-	if sum.CheckHosts() != nil { // a host's complaint may be explained by a restore that is not archived yet
+	// A host reports that it was shown a different log. A later restore can explain that, so also get the restores that
+	// are not archived yet.
+	if sum.CheckHosts() != nil {
 		x := verifier{Logs: l, archived: sound}
 		if live, err := x.verify(ctx, l.longest()); err == nil {
 			sum.Epochs = live.Epochs
@@ -97,7 +101,8 @@ func verifyPeriods(ctx context.Context, c Config, a *archive.Archive, after arch
 }
 
 func warnOfUnfinished(ctx context.Context, c Config, a *archive.Archive) {
-	if is, _ := a.HasUnfinished(ctx); is { // an error is ignored, because all other reads of the archive have worked
+	// The error is ignored, because this is only a warning and all other reads of the archive have succeeded.
+	if is, _ := a.HasUnfinished(ctx); is {
 		c.Warn("the archive has a period whose %s is missing or still being written; the brokers still have its "+
 			"events, and pim-ssh audit archive will write it", archive.ManifestName(a.Newest().Number+1))
 	}

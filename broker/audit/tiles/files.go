@@ -148,7 +148,7 @@ func Partials(size uint64) []string {
 // lastTiles returns the last bundle in an audit log of this size, and then the last tile on each level.
 func lastTiles(size uint64) []tlog.Tile {
 	var all []tlog.Tile
-	for level := -1; ; level++ { // bundles are level -1, and as wide as the tiles of level 0
+	for level := -1; ; level++ { // Level -1 stands for the bundles of events. Like level 0, it has one entry for each event.
 		count := size >> (audit.TileHeight * max(level, 0))
 		if count == 0 {
 			return all

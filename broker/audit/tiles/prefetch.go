@@ -2,7 +2,8 @@ package tiles
 
 import "pim-ssh/broker/audit"
 
-// prefetchDepth is how many files are fetched at a time. An HTTP client keeps two idle connections to a server.
+// prefetchDepth is how many files are fetched in parallel. It matches the two idle connections that an HTTP client
+// keeps to each server.
 const prefetchDepth = 2
 
 // maxPrefetched limits memory use: no prefetch is started after reading a file larger than this. A bundle of large

@@ -36,9 +36,9 @@ func (w *Fault) Error() string {
 // Unwrap returns the cause.
 func (w *Fault) Unwrap() error { return w.Err }
 
-// ReadAfter reads every leaf between an edge and a tree head, and passes the leaves to the callback in order. Only then
-// does it check leaves, tiles and head against each other, so the callback sees unverified leaves. It returns the first
-// *Fault.
+// ReadAfter reads and verifies the part of an audit log between from and head, and returns the first *Fault. It passes
+// each leaf to the callback, in order, as soon as it is read. The leaves are checked against the tiles and the head
+// only at the end, so the callback sees unverified data.
 func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
 	tree := TreeAfter(from, source)
 	if head.Size < from.Size {

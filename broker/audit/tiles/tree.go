@@ -12,20 +12,21 @@ import (
 // Tree is the Merkle tree over leaves, in memory: 64 bytes for each leaf that was added. The zero Tree is empty.
 type Tree struct {
 	size   uint64
-	hashes []tlog.Hash // the hashes after the edge, in tlog's storage order
+	hashes []tlog.Hash // the hashes that were added since the tree's starting point, in tlog's storage order
 
 	from   Edge
-	older  audit.Source        // the tiles before the edge; may be nil
-	proven map[int64]tlog.Hash // a cache of verified hashes from before the edge
+	older  audit.Source        // reads the tiles from before the starting point; may be nil
+	proven map[int64]tlog.Hash // cache of the verified hashes from before the starting point
 }
 
-// TreeAfter returns a tree that continues from an edge. Tiles that the edge lacks are read from the given source, which
-// may be nil, and are verified.
+// TreeAfter returns a tree that continues an existing log, whose end is described by from. If the tree needs older
+// tiles than from contains, it reads them from the given source and verifies them. The source may be nil.
 func TreeAfter(from Edge, older audit.Source) *Tree {
 	return &Tree{size: from.Size, from: from, older: older, proven: map[int64]tlog.Hash{}}
 }
 
-// Add appends a leaf. It cannot fail: every hash that it needs was added, or is in an edge that passes Check.
+// Add appends a leaf. It cannot fail, because the hashes that it needs are in memory. They come from earlier calls of
+// Add, or from the Edge that the tree started with, which must pass Edge.Check.
 func (t *Tree) Add(leaf []byte) { _ = t.addHash(tlog.RecordHash(leaf)) }
 
 func (t *Tree) addHash(leaf tlog.Hash) error {

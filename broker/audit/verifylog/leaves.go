@@ -20,7 +20,9 @@ type Leaves struct {
 	Before     []Seen                   // checkpoints of earlier audits; any beyond the last leaf are ignored
 	Pinned     policy.Chain             // the policy chain that the auditor has verified
 	Now        statement.Time           // the auditor's clock
-	From       *carryover.Carryover     // the archive snapshot that precedes the leaves, or nil; older checkpoints are ignored
+	// The archive snapshot after which the leaves begin, or nil. Checkpoints in Before that are older than the snapshot
+	// are ignored.
+	From *carryover.Carryover
 }
 
 // Sound is the result for an audit log that passed verification: its signed head, its tree and the resulting state. The
@@ -71,7 +73,8 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 	return Sound{run.result, signed, tree, state}, nil
 }
 
-// openCheckpoint verifies the checkpoint against the log's own policy chain or the pinned one, whichever is longer.
+// openCheckpoint verifies the checkpoint's signature. It takes the brokers' keys from the longer of two policy
+// histories: the one in the log itself, and the one that the auditor has verified (e.Pinned).
 func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
 	longer := own
 	if e.Pinned.Ref().Revision > own.Ref().Revision {

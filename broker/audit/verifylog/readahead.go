@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// readAhead decodes events and verifies their signatures in parallel, a few batches ahead of the replay. It only warms
-// a cache: the replay still opens each proof itself.
+// readAhead decodes events and verifies their signatures in parallel, a few batches ahead of the replay. It only makes
+// the replay faster: the replay still checks each signed message itself, but finds the signature already in the cache.
 type readAhead struct {
 	take    func(index uint64, leaf []byte, event event.Event)
 	filling []decoded

@@ -49,7 +49,8 @@ func (r *Replay) Counts() Counts { return r.counts }
 // Take replays the next event and applies it to the state. After an error the Replay cannot continue.
 func (r *Replay) Take(leaf []byte) (event.Event, error) { return r.takeDecoded(leaf, nil) }
 
-// takeDecoded is Take with the result of event.Decode, or with nil if the caller has none.
+// takeDecoded is like Take, for a caller that may already have decoded the leaf into e. If e is nil, the leaf is
+// decoded here.
 func (r *Replay) takeDecoded(leaf []byte, e event.Event) (event.Event, error) {
 	e, err := r.take(leaf, e)
 	if err != nil && r.future != nil && e != nil && e.Head().Index == r.future.Index {
@@ -153,9 +154,11 @@ func (r *Replay) decide(e event.Event) error {
 	}
 }
 
-// withRules gives the command the rules version and the proposer's checks with which the event was decided. The log's
-// first event names the initial version. A message that raises the version is decided under the new version, unless the
-// message was refused.
+// withRules completes a command so that it is replayed as it was first decided. It sets the rules version, and copies
+// from the event the results of the checks that only the receiving broker could make.
+//
+// The initial rules version comes from the log's first event. A message that raises the version is decided under the
+// new version, unless the message was refused.
 func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
 	command.Checks = event.ChecksOf(e)

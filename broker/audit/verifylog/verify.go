@@ -27,8 +27,8 @@ type AuditLog struct {
 	// verified log.
 	From *carryover.Carryover
 
-	// Earlier is the result for another copy of the log. If that copy passed and has the same root, its replay is
-	// reused.
+	// Earlier is the result of verifying another copy of the log, such as another broker's. If that copy passed and has
+	// the same root hash, the events are not replayed again.
 	Earlier Verified
 
 	// IgnoreHosts makes Verify ignore the result of Verified.CheckHosts, so that a host's report cannot prevent a
@@ -81,8 +81,8 @@ type Event struct {
 	Index uint64
 	event.Event
 	Chain policy.Chain // the policy in force at the time of the event
-	// Last marks the last event of a command, after which an archive snapshot may be taken. It is never set after a
-	// fault.
+	// One state machine command can log several events, and Last is set for the last of them. An archive snapshot may
+	// be taken only after such an event. Last is never set once verification has failed.
 	Last bool
 
 	Unsound bool // this event or an earlier one failed verification
@@ -105,8 +105,9 @@ type verification struct {
 	each   func(Event)
 }
 
-// newVerification starts a verification after an archive snapshot, which may be nil. It loads the restores that the
-// snapshot kept, because they still explain lost events.
+// newVerification prepares to verify the events after an archive snapshot, or all events if the snapshot is nil. It
+// loads the earlier restores from the snapshot, because they can still explain why the log lacks events that someone
+// once saw.
 func newVerification(from *carryover.Carryover, now statement.Time, each func(Event)) (run *verification, err error) {
 	run = &verification{each: each, result: Verified{Failed: tiles.NoIndex}}
 	if run.replay, err = NewReplayAfter(from, now); err != nil {
@@ -233,7 +234,8 @@ func (run *verification) addReport(index uint64, e *event.HostReported, wrong er
 		run.result.Complaints = append(run.result.Complaints, Complaint{index, e.Host, report.Why})
 	}
 	if report.Log.Size > 0 {
-		// Cap the epoch, or a host could name a future epoch, for which no restore can explain a mismatch.
+		// Do not accept an epoch later than the current one. Only a restore after the report's epoch can excuse a
+		// mismatch, so a host that named a future epoch could keep the log failing.
 		epoch := min(report.Epoch, run.replay.State().Epoch().Number)
 		run.claims = append(run.claims, claim{index, e.Host, report.Log, epoch})
 	}
@@ -311,7 +313,8 @@ func (run *verification) findDisputes(tree *tiles.Tree) {
 }
 
 // CheckHosts returns a *tiles.Fault if a host reports that it was shown a different audit log, and no restore explains
-// that. The restore may follow the report, as it does when brokers have gone back to a snapshot.
+// the difference. A restore that comes after the report counts too. That is the order of events when the brokers were
+// rolled back to a disk snapshot.
 func (v Verified) CheckHosts() error {
 	for _, c := range v.Disputes {
 		if v.excused(c.epoch, c.head) {
@@ -325,8 +328,8 @@ func (v Verified) CheckHosts() error {
 	return nil
 }
 
-// CheckHostsWithin is like CheckHosts, but ignores tree heads beyond the end of a backup, because restoring that backup
-// would explain them.
+// CheckHostsWithin is like CheckHosts, but for a backup that is about to be restored. It ignores hosts that saw a log
+// that goes beyond the backup's end, because the restore will explain that difference.
 func (v Verified) CheckHostsWithin(end statement.BackupEnd) error {
 	v.Disputes = slices.DeleteFunc(slices.Clone(v.Disputes), func(c claim) bool { return end.Lacks(c.epoch, c.head.Size) })
 	return v.CheckHosts()

@@ -53,8 +53,8 @@ type host struct {
 	position *uint64
 	seen     *statement.LogHead
 	provedAt time.Time
-	// hadBeat is set by the first heartbeat on any stream. Later streams resume, so their first frames must not be
-	// skipped.
+	// hadBeat is set once the host has received a heartbeat. Until then, it skips the initial list of grants. The field
+	// stays set after a reconnect, because a resumed stream's first frames are new and must be processed.
 	hadBeat bool
 
 	// These fields are used only while a step runs.
@@ -93,8 +93,8 @@ func (h *host) drop() {
 
 var starting sync.Mutex
 
-// awaitProcessor yields to work that is already running in this process. A real host has its own CPU. If thousands of
-// simulated hosts all began at once, they would time out waiting for each other, whatever the brokers did.
+// awaitProcessor lets other goroutines run before this host starts an attempt. Unlike real hosts, simulated hosts share
+// a CPU. If thousands started at once, they would time out for lack of CPU, however fast the brokers were.
 func awaitProcessor() {
 	starting.Lock()
 	defer starting.Unlock()
@@ -195,8 +195,8 @@ func signal[T any](to chan T, value T) {
 	}
 }
 
-// proveNewAuditLog verifies the broker's checkpoint before the stream is opened on the same connection. Errors are
-// ignored, because the first heartbeat's checkpoint is then verified instead.
+// proveNewAuditLog fetches and verifies the broker's checkpoint, on the connection that the stream will then use. It
+// ignores errors, because the first heartbeat also carries a checkpoint, which is then verified instead.
 func (h *host) proveNewAuditLog(ctx context.Context, client *api.Client) {
 	if h.seen == nil {
 		return
@@ -230,8 +230,8 @@ func (h *host) proveCheckpoint(text []byte, source audit.Source) error {
 	return err
 }
 
-// prove verifies a grant proof as the agent does. broker.Prove caches verified signatures for the whole process, so
-// each simulated host first verifies them itself.
+// prove verifies a grant proof, with as much work as a real agent does. It first checks the signatures directly,
+// because broker.Prove caches them for the whole process, so only the first simulated host would do that work.
 func (h *host) prove(d broker.Dossier) error {
 	if _, err := statement.OpenPayload(statement.KindRequest, d.Request); err != nil {
 		return err

@@ -56,8 +56,9 @@ func (d *Deployment) Operator() Actor {
 	return operator
 }
 
-// SSO returns a user who logged in with MFA at the given time, using a key that the policy does not list. The result is
-// the listed user of that name if they have a subject at the provider, and otherwise name@issuer.
+// SSO returns a user who logged in with SSO and MFA at the given time, and who signs with a key that is not in the
+// policy. If the policy links the name to an account at this provider, the result is that user. Otherwise it is an
+// unlisted user called name@issuer.
 func (d *Deployment) SSO(issuer statement.IssuerName, name string, at statement.Time, groups ...string) Actor {
 	config := d.doc().Issuers[issuer]
 	person := statement.Person(name)

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CombineSettings is an edit for New. It favours the combinations of settings that some flaws need, and that
-// independent random choices would seldom or never produce.
+// CombineSettings can be passed to New to make certain combinations of policy settings more likely. Some Flaws apply
+// only with those combinations, which would rarely or never occur if each setting were chosen independently.
 func CombineSettings(r *rand.Rand, doc *policy.Document) {
 	for _, name := range []statement.IssuerName{"corp", "partner"} {
 		if issuer := doc.Issuers[name]; Chance(r, 22) {

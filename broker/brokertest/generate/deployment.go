@@ -24,8 +24,8 @@ type Deployment struct {
 	record *record
 }
 
-// New draws a policy with one role for each Way, applies the edits, and signs it as revision 1. That costs as much as
-// ten requests, so share the result between seeds, and Fork it.
+// New generates a random policy with one role for each way to get access, applies the edits, and signs it as revision
+// 1. That takes as long as generating ten requests, so create one Deployment and call Fork for each seed.
 func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
 	d := &Deployment{Rand: r, Fetched: publishedKeys(), record: newRecord(nil)}
 	doc := randomPolicy(r)

@@ -1,8 +1,10 @@
-// Package generate draws deployments from a seed: policies that use every feature, edits from one revision to the
-// next, and requests, approvals and tokens with real signatures. A table of flaws makes an honest request nearly valid.
+// Package generate creates random test deployments from a seed: policies that use every feature, changes between
+// revisions, and requests, approvals and tokens with real signatures. It can also apply a flaw, a small change that may
+// make a valid request invalid.
 //
-// It never decides whether something is allowed. It records who signed which bytes, and hands that to package model,
-// which verifies no signatures. A mistake in this package is a panic, which package seeded reports with the seed.
+// It never decides whether something is allowed; package model does. The model verifies no signatures, so this package
+// records who signed which bytes and tells it. If this package itself makes a mistake, it panics, and package seeded
+// reports the seed.
 //
 // Read deployment.go first, then plan.go and flaws.go.
 package generate

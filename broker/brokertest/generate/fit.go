@@ -84,8 +84,8 @@ func fitQuorum(doc *policy.Document, role *policy.Role) {
 	role.Networks = when(role.Passkeys == 0, role.Networks)
 }
 
-// canApprove reports whether each part of the quorum has enough users who satisfy isAble, even if one of them is the
-// requester.
+// canApprove reports whether the users for whom isAble is true are enough to approve a request for the role. Each group
+// of approvers needs more such users than the total number of approvals, because one of them may be the requester.
 func canApprove(doc *policy.Document, role policy.Role, isAble func(statement.Person) bool) bool {
 	parts := role.ReviewQuorum()
 	return !slices.ContainsFunc(parts, func(part policy.Part) bool {
@@ -181,7 +181,8 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	f.Fresh = when(ages(f.Ask) || ages(f.Approve), f.Fresh)
 }
 
-// showsMFA reports whether tokens can show MFA for all of the names. Listed users log in at corp.
+// showsMFA reports whether the identity providers of all these users and groups are configured to prove MFA in their
+// tokens. It always checks the provider corp, where the users listed in the policy log in.
 func showsMFA(doc *policy.Document, names []policy.Name) bool {
 	lacksMFA := func(name statement.IssuerName) bool {
 		return doc.Issuers[name].Client != "" && len(doc.Issuers[name].SecondFactor) == 0

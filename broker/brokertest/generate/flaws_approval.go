@@ -23,7 +23,7 @@ func takesDirectoryApprovers(role policy.Role, _ *Plan) bool {
 	return slices.Contains(role.Approvals.From, "corp:leads")
 }
 
-// addApproval adds an approval by a member of one of the names, and returns it.
+// addApproval adds an approval to the plan, and returns it. The approver is chosen from the given users and groups.
 func (d *Deployment) addApproval(p *Plan, names []policy.Name, at statement.Time) *Approval {
 	p.Approvals = append(p.Approvals, d.approval(p, d.newApprover(p, names, at), at))
 	return &p.Approvals[len(p.Approvals)-1]
@@ -41,7 +41,8 @@ func (d *Deployment) asLead(a Actor, at statement.Time) Actor {
 	return lead
 }
 
-// nameAfter gives an SSO user the name or the account name of a listed user, as if that user's subject were wrong.
+// nameAfter renames an SSO user to resemble a user whom the policy lists. This simulates one human with two identities,
+// as happens if the policy has the wrong SSO subject for them.
 func (d *Deployment) nameAfter(a *Actor, listed statement.Person) {
 	name := string(listed)
 	name = Pick(d.Rand, name, name+"@mail.example", `CORP\`+name, string(d.doc().People[listed].Account), name+"2")
@@ -133,7 +134,9 @@ var approvalFlaws = []Flaw{
 			fallback := Pick(d.Rand, d.role(p).Fallback...)
 			p.Approvals = p.Approvals[1:]
 			d.addApproval(p, fallback.From, p.Request.Created.Add(fallback.After-Pick[statement.Seconds](d.Rand, 0, 1)))
-			if Chance(d.Rand, 40) { // complete the quorum after the fallback's time, even if the fallback approved early
+			// Sometimes move the first approval to after the fallback's delay. The quorum is then completed late
+			// enough, even if the fallback approver signed too early.
+			if Chance(d.Rand, 40) {
 				p.Approvals[0].message().moveTo(p.Request.Created.Add(fallback.After + minute))
 			}
 		}),

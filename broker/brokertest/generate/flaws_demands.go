@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// demandFlaws weaken a signer's MFA or SSO session only where the role requires it. signatureFlaws and tokenFlaws
-// weaken them too, but mostly hit roles where it makes no difference.
+// demandFlaws weaken a signer's MFA or SSO session, and apply only to roles that require what they weaken.
+// signatureFlaws and tokenFlaws make similar changes, but for any role, so they rarely test those requirements.
 var demandFlaws = slices.Concat(
 	demandFlawsOf(statement.KindRequest, func(role policy.Role) policy.FactorKind { return role.Factors.Ask }),
 	demandFlawsOf(statement.KindDecision, func(role policy.Role) policy.FactorKind { return role.Factors.Approve }),

@@ -22,7 +22,8 @@ func extensionFlaw(name string, fits func(policy.Role, *Plan) bool,
 
 func hasApprovals(_ policy.Role, p *Plan) bool { return len(p.Approvals) > 0 }
 
-// extensionFlaws make an extension try to reuse the approvals or checks of the grant that it extends.
+// extensionFlaws test that a request to extend a grant needs its own approvals and checks, and cannot reuse those of
+// the original grant.
 var extensionFlaws = []Flaw{
 	extensionFlaw("certificate for the earlier grant", always, func(d *Deployment, p *Plan, _ statement.Hash) {
 		d.addCertificate(p)

@@ -117,7 +117,8 @@ var passkeyFlaws = []messageFlaw{
 	}),
 	onlyIf("passkey's counter changed after signing", usesPasskey, func(_ *Deployment, m Message) {
 		m.By.Tamper = func(p statement.Proof) statement.Proof {
-			afterCounter := max(bytes.Index(p.Signatures[0], []byte("https://"))-4, 1) // back up over the origin's length
+			// In the signature, the counter is followed by a four-byte length and then the origin's URL.
+			afterCounter := max(bytes.Index(p.Signatures[0], []byte("https://"))-4, 1)
 			return flipBit(len(p.Signatures[0])-afterCounter+1, 0x01)(p)
 		}
 	}),

@@ -7,8 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TimeFlaws separate two times that are nearly equal in an honest plan, to reveal which of them a limit is measured
-// from. Most apply only to some policies, so draw them more often than the other Flaws.
+// TimeFlaws test that each time limit is measured from the right moment. They move apart two times that are normally
+// almost equal, such as an SSO login and the issue of its token. Most apply only to some policies, so tests should pick
+// them more often than the other Flaws.
 var TimeFlaws = slices.Concat(gapFlaws(), standInFlaws, []Flaw{
 	approvalFlaw("repeated, at any time and for any time", always, func(d *Deployment, p *Plan, _ *Approval) {
 		for _, a := range some(d.Rand, d.Rand.IntN(3), p.Approvals...) {
@@ -74,7 +75,8 @@ func sessionLasts(kind statement.Kind, situation string, hasMFA bool) sessionLim
 		}}
 }
 
-// gapFlaws returns a flaw for each limit and each gap. It makes the gap as long as the limit, or a second longer.
+// gapFlaws returns a flaw for each combination of sessionLimits and gaps. Each flaw inserts a delay that exactly
+// reaches the limit on the SSO session's age, or exceeds it by one second.
 func gapFlaws() (flaws []Flaw) {
 	for _, limit := range sessionLimits {
 		for _, g := range gaps {
@@ -96,9 +98,9 @@ func gapFlaws() (flaws []Flaw) {
 	return flaws
 }
 
-// standInFlaws test a quorum of two parts. All approvals come from users in the first part only, so the second part
-// must be filled by the stand-in, who is also a fallback approver. That works only if the stand-in's approval was made
-// late enough and has not expired.
+// standInFlaws test roles that need approvals from two groups. Nobody from the second group approves. Instead, a member
+// of the first group who is also a fallback approver, the stand-in, takes that place. The stand-in's approval counts
+// for the second group only if it was made after the fallback's delay, and has not expired.
 var standInFlaws = []Flaw{
 	standInFlaw("stand-in before the fallback's time, the others after it", func(s standIn) {
 		s.approve(s.early, s.user)
@@ -121,8 +123,8 @@ type standIn struct {
 	d           *Deployment
 	p           *Plan
 	user        statement.Person
-	others      []statement.Person // enough other approvers to fill the first part
-	early, late statement.Time     // user counts as a fallback from late on; early is before that
+	others      []statement.Person // other users, who give all approvals that the first group needs
+	early, late statement.Time     // The user counts as a fallback approver from the time late on. The time early is before that.
 }
 
 func (s standIn) approve(at statement.Time, users ...statement.Person) {
@@ -162,7 +164,7 @@ func standInFlaw(name string, apply func(standIn)) Flaw {
 	}}
 }
 
-// onlyInFirstPart returns the listed approvers who do not belong to the second part of a role's quorum.
+// onlyInFirstPart returns the users who are in a role's first group of approvers, but not in its second.
 func onlyInFirstPart(doc *policy.Document, role policy.Role) []statement.Person {
 	second := doc.Members(role.And[0].From)
 	return only(doc.Members(role.Approvals.From), func(user statement.Person) bool {

@@ -29,7 +29,7 @@ var Hosts = []Host{
 	{"vm-1", nil, "vm", admitted},
 }
 
-// Under returns the host with the labels that the product gives it under a revision.
+// Under converts h to a broker.Host, with the labels that it has under the given policy revision.
 func (h Host) Under(doc *policy.Document) broker.Host {
 	return broker.Host{Name: h.Name, Labels: doc.LabelsOf(h.Name, h.Pool, h.Labels), Admitted: h.Admitted}
 }
@@ -86,7 +86,8 @@ type Admission struct {
 	By    Actor
 }
 
-// Admission returns a host's unsigned token, and its signer: an operator, a pool's key or the cloud instance itself.
+// Admission prepares the token with which a host enrols, without signing it yet. It also chooses the signer: an
+// operator, the pool's key or the cloud instance itself.
 func (d *Deployment) Admission(h Host) *Admission {
 	a := &Admission{Token: statement.HostToken{Head: d.Head(statement.KindHostToken, h.Admitted), Name: h.Name,
 		Labels: h.Labels, Addresses: []string{"10.1.0.7"}, Key: PlainKey("token " + string(h.Name)).Public,
@@ -106,7 +107,7 @@ func (d *Deployment) Admission(h Host) *Admission {
 	return a
 }
 
-// HostToken signs an admission.
+// HostToken signs the enrolment token that the Admission method prepared.
 func (d *Deployment) HostToken(a *Admission) statement.Proof { return d.Sign(new(a.Token), a.By) }
 
 // Enrolment returns a machine's signed enrolment with the given token. Its identity key is PlainKey("host NAME").

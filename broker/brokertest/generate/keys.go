@@ -48,19 +48,20 @@ func pooledKey(kind, name string, create func() Key) Key {
 	return k
 }
 
-// PlainKey returns the Ed25519 key of a name.
+// PlainKey returns an ordinary Ed25519 key. The same name always gives the same key.
 func PlainKey(name string) Key {
 	return pooledKey("ed25519", name, func() Key { return Key{signer: signtest.Ed25519(name)} })
 }
 
-// SecurityKey returns the security key of a name. It reports touch and PIN.
+// SecurityKey returns a simulated hardware security key, derived from the name. Its signatures say that the user
+// touched the key and entered a PIN.
 func SecurityKey(name string) Key {
 	return pooledKey("sk-ed25519", name, func() Key {
 		return Key{Touch: true, PIN: true, signer: signtest.SecurityEd25519("security key " + name)}
 	})
 }
 
-// Passkey returns the passkey of a name for Page.
+// Passkey returns a simulated passkey for the mobile approval server, derived from the name.
 func Passkey(name string) Key {
 	return pooledKey("passkey", name, func() Key {
 		return Key{Touch: true, PIN: true, Origin: string(Page), signer: signtest.NewPasskey(name, string(Page))}
@@ -109,7 +110,8 @@ func KeyFor(public statement.Key) Key {
 	return k.(Key)
 }
 
-// Signer returns a signer that reports the key's flags. Its signatures are not recorded.
+// Signer returns an ssh.Signer whose signatures carry the key's flags, such as Touch and PIN. Using it directly does
+// not record the signatures for the model.
 func (k Key) Signer() ssh.Signer {
 	flags := when(k.Touch, signtest.Presence) | when(k.PIN, signtest.Verification)
 	switch signer := k.signer.(type) {

@@ -24,7 +24,8 @@ type Approval struct {
 	By       Actor
 }
 
-// Certificate is a request for one more key. If Certificate.Grant is empty, it is for the plan's grant.
+// Certificate is an unsigned request to issue a grant's SSH certificate for one more key. If Certificate.Grant is
+// empty, the plan's own grant is used.
 type Certificate struct {
 	Certificate statement.Certificate
 	By          Actor
@@ -44,8 +45,9 @@ func (d *Deployment) Dossier(p *Plan) broker.Dossier {
 	return dossier
 }
 
-// Honest plans a request for the role named after way, with exactly the approvals that it needs. It returns nil if that
-// role was removed. The request is usually granted, but the role's dates or an edit may leave nobody eligible.
+// Honest returns a plan without flaws: a request for the role that tests the given Way, with exactly the approvals that
+// it needs. It returns nil if that role was removed. The request can still be refused, if the role's dates or a policy
+// change leave nobody eligible.
 func (d *Deployment) Honest(way Way, at statement.Time) *Plan {
 	return d.plan(way, statement.RoleName(way), Host{}, Actor{}, at)
 }
@@ -198,7 +200,8 @@ func (d *Deployment) planApprovals(p *Plan, way Way, role policy.Role) {
 	p.Approvals = some(r, len(p.Approvals), p.Approvals...)
 }
 
-// newApprover returns a member of one of the names, if possible one who has signed nothing in the plan.
+// newApprover picks an approver from the given users and groups. It prefers someone who is neither the plan's requester
+// nor already one of its approvers.
 func (d *Deployment) newApprover(p *Plan, names []policy.Name, at statement.Time) (by Actor) {
 	role := d.role(p)
 	for range 12 {
@@ -228,7 +231,8 @@ func (d *Deployment) role(p *Plan) policy.Role { return d.doc().Roles[p.Request.
 
 func randomGrantID(d *Deployment) string { return string(broker.StemOf(randomHash(d.Rand)).Grant()) }
 
-// start returns when the window starts if every approval is needed.
+// start returns when the grant's window would start: at the requested time or at the plan's last approval, whichever is
+// later.
 func (p *Plan) start() statement.Time {
 	start := max(p.Request.Created, p.Request.At)
 	for _, a := range p.Approvals {

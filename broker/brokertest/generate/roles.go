@@ -10,11 +10,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Way is a way to get access. A first revision has a role for each, with the way's name.
+// Way is a way to get access, such as "emergency" or "passkey". Every generated policy starts with one role for each
+// Way, named after it.
 type Way = model.Way
 
-// A trait is one aspect of a role. draw gives the role a new random value for it if has is true, and otherwise removes
-// it. Traits combine freely, and fitRole then removes what a policy may not combine.
+// A trait is one setting of a randomly generated role, such as its sudo rules. The draw function gives the setting a
+// random value if has is true, and clears it otherwise. Traits are chosen independently, and fitRole then removes the
+// invalid combinations.
 type trait struct {
 	name    string
 	percent int // the share of roles that have this trait
@@ -115,7 +117,8 @@ var traits = []trait{
 	}},
 }
 
-// drawChecksOfBrokers draws the conditions that hosts cannot check, and must ignore.
+// drawChecksOfBrokers gives a role random values for the settings that only brokers enforce, such as working hours.
+// Hosts cannot check these, and must ignore them.
 func drawChecksOfBrokers(r *rand.Rand, role *policy.Role, has bool) {
 	role.Budget = when(has && Chance(r, 50), policy.Budget{Time: 8 * hour, Per: 7 * statement.Day})
 	role.Hours = when(has && Chance(r, 50), &policy.Hours{Zone: "UTC", Weekly: []policy.Span{{From: 0, Until: 600}}})
@@ -126,8 +129,8 @@ func drawChecksOfBrokers(r *rand.Rand, role *policy.Role, has bool) {
 		&policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}})
 }
 
-// wayRoles gives, for each Way, the trait that its role needs, and a check that the role still supports the Way after
-// fitRole.
+// wayRoles says how to generate the role that tests each Way. The trait field names a setting that the role must be
+// given. The holds function checks the finished role, because fitRole may have removed that setting again.
 var wayRoles = map[Way]struct {
 	trait string
 	holds func(policy.Role) bool
@@ -162,7 +165,7 @@ var wayRoles = map[Way]struct {
 // waits reports whether some requests for the role wait for approval.
 func waits(role policy.Role) bool { return !role.NeedsNoApproval() && len(role.RequesterNames()) > 0 }
 
-// addRole adds a random role that supports way, and is named after it.
+// addRole adds a random role in which the given way to get access works. The role has the same name as the Way.
 func addRole(r *rand.Rand, doc *policy.Document, way Way) {
 	needs, isKnown := wayRoles[way]
 	if !isKnown {

@@ -33,7 +33,8 @@ type ProviderKey struct {
 
 var providerKeys sync.Map
 
-// Provider returns the ES256 key of a name. An issuer's genuine key has the issuer's name.
+// Provider returns an identity provider's ES256 signing key, derived from the name. To get a provider's genuine key,
+// pass the provider's name.
 func Provider(name string) ProviderKey {
 	if k, isMade := providerKeys.Load(name); isMade {
 		return k.(ProviderKey)

@@ -38,7 +38,7 @@ func (g *Live) File(p statement.Proof) {
 	g.Decide(command)
 }
 
-// Decide decides a command and appends its events.
+// Decide runs a command through the brokers' state machine, and appends the resulting events to the log.
 func (g *Live) Decide(command fsm.Command) {
 	g.t.Helper()
 	decided, err := fsm.Decide(g.State, command.WithRulesOf(g.State))

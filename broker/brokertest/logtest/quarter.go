@@ -48,7 +48,8 @@ type step struct {
 
 // NewQuarter plans a quarter. Edit, if it is not nil, changes the first policy. Add more with At, and then call Write.
 func NewQuarter(t testing.TB, hosts, grants int, edit func(*policy.Document)) *Quarter {
-	today := time.Now().UTC().AddDate(0, 0, -1) // hosts' reports complete a quarter only on the following day
+	// Count from yesterday, because the reports that prove a quarter complete arrive only on the day after it ends.
+	today := time.Now().UTC().AddDate(0, 0, -1)
 	end := time.Date(today.Year(), today.Month()-(today.Month()-1)%3, 1, 0, 0, 0, 0, time.UTC)
 	start := end.AddDate(0, -3, 0)
 	q := &Quarter{Name: fmt.Sprintf("%d-Q%d", start.Year(), start.Month()/3+1), Start: statement.TimeOf(start),

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// mayOperate reports whether a user is an operator, or eligible to become one. Hosts cannot check the window of an
-// admin role, because a signer can write any time into a message.
+// mayOperate reports whether a user is an operator, or may request a role that makes them one. Eligibility has to be
+// enough. A signer can write any time into a message, so a host cannot tell whether they held the role when they
+// signed.
 func (p *Policy) mayOperate(user string) bool {
 	for _, role := range p.Roles {
 		for _, e := range slices.Concat(role.eligibilities(), role.Active) {
@@ -113,9 +114,11 @@ func (b Block) isNewerThan(other Block) bool {
 	return cmp.Or(cmp.Compare(b.Revision, other.Revision), cmp.Compare(b.At, other.At)) > 0
 }
 
-// Block checks a block or an unblock as a host does. A block only takes access away, so it is valid if the revision
-// that it names or a later one allows it, even before the host has that revision. Only a steward of the newest revision
-// can unblock, and only another user's keys.
+// Block checks a message that blocks or unblocks keys, as a host does.
+//
+// A block only takes access away, so the check is lenient. The signer may be authorised by the revision that the block
+// names or by any later one, and the host need not have that revision yet. An unblock must be signed by a current
+// steward, and cannot be for that steward's own keys.
 func (c Chain) Block(s Signed) (Block, Reason) {
 	m := decode(s)
 	newest := c.Newest()
@@ -149,14 +152,16 @@ func (c Chain) Block(s Signed) (Block, Reason) {
 	return Block{Keys: keys, Of: m.Of, Lift: m.Lift, Revision: m.Policy.Revision, At: m.Created}, OK
 }
 
-// canBlock reports whether a key was ever the user's, and is not a custodian's or a CA's now.
+// canBlock reports whether a block of this user may include the key. The key must have belonged to the user in some
+// revision, and must not now be a custodian's or a CA's key.
 func (c Chain) canBlock(user, key string) bool {
 	return slices.ContainsFunc(c, func(p *Policy) bool { return p.ownerOf(key) == user }) &&
 		!slices.Contains(c.Newest().custodianKeys(), key) && !c.Newest().isCA(key)
 }
 
-// Restore checks the message that the brokers were restored, which voids every request up to its time. An operator
-// signs it first. If the policy has custodians, enough of them must sign it too.
+// Restore checks a message that says that the brokers were restored from a backup. Such a message invalidates every
+// request made up to its time. The first signature must be an operator's. If the policy has custodians, enough of them
+// must sign too.
 func (c Chain) Restore(s Signed) (epoch uint64, at Time, why Reason) {
 	first := min(1, len(s.Signatures))
 	m := decode(Signed{Payload: s.Payload, Signatures: s.Signatures[:first]})

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// approval is a decision that counts towards the quorum, from its created to its not_after.
+// approval is a decision that counts towards the required approvals. It is valid between its Created and NotAfter
+// times.
 type approval struct {
 	*message
 	by actor
@@ -14,8 +15,9 @@ type approval struct {
 
 func (a approval) byPasskey() bool { return a.signature.Origin != "" }
 
-// checkDecision says whether a decision invalidates the grant proof that contains it. Such a decision, like one that
-// narrows the request, only takes access away, so it does not matter who signed it.
+// checkDecision returns a refusal if a decision, such as a denial, makes the whole grant proof invalid. It does not
+// check that the signer is an approver. That is safe because a decision that denies or narrows a request can only take
+// access away.
 func (c Chain) checkDecision(r request, d *message) Reason {
 	switch why := c.checkHeader(d, "decision"); {
 	case why != OK:
@@ -51,13 +53,15 @@ func (c Chain) approvals(r request, decisions []*message, published Published) (
 
 func (r Role) parts() []Part { return append([]Part{r.Approvals.Part}, r.And...) }
 
-// mayFill reports whether an approval can count for a part. A fallback approver can count for any.
+// mayFill reports whether an approval can count for a group of approvers. The signer must be in that group, or be a
+// fallback approver who signed after the fallback's delay.
 func (r request) mayFill(a approval, part Part) bool {
 	return r.policy.isAmong(a.by, part.From...) || slices.ContainsFunc(r.role.Fallback,
 		func(f Fallback) bool { return a.Created-r.Created >= f.After && r.policy.isAmong(a.by, f.From...) })
 }
 
-// seats returns one entry for each approval that the request needs: the part of the quorum that it must come from.
+// seats lists the approvals that the request needs. Each entry, or seat, is the group that must give that approval. For
+// example, a group that must give two approvals appears twice.
 func (r request) seats() (seats []Part) {
 	if r.active || r.role.needsNoApproval() {
 		return nil
@@ -70,7 +74,8 @@ func (r request) seats() (seats []Part) {
 	return seats
 }
 
-// quorum returns the first moment at which the quorum is complete, and one approval for each seat.
+// quorum returns the earliest time at which the request has all the approvals that it needs, and the approvals that
+// were used.
 func (r request) quorum(approvals []approval) (at Time, seated []approval, complete bool) {
 	seats := r.seats()
 	if len(seats) == 0 {
@@ -86,8 +91,8 @@ func (r request) quorum(approvals []approval) (at Time, seated []approval, compl
 	return 0, nil, false
 }
 
-// fill assigns approvals to the seats by backtracking, and returns nil if that is impossible. Each seat needs a
-// different user, and at most role.Passkeys may use a passkey.
+// fill finds a candidate for each required approval (seat) by backtracking, and returns nil if that is impossible. All
+// chosen approvals must be from different users, and at most role.Passkeys of them may be signed with a passkey.
 func (r request) fill(seats []Part, candidates, seated []approval) []approval {
 	if len(filter(seated, approval.byPasskey)) > r.role.Passkeys {
 		return nil

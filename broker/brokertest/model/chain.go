@@ -17,7 +17,7 @@ func (c Chain) Newest() *Policy { return c[len(c)-1] }
 // Authority says whose signatures made a revision valid.
 type Authority string
 
-// The authorities.
+// The ways in which a revision can be authorised.
 const (
 	ByStewards   Authority = "stewards"   // enough stewards; it applies at once
 	AfterDelay   Authority = "delayed"    // enough stewards; it waits for stewards.delay
@@ -27,7 +27,7 @@ const (
 
 // Step is a valid next revision.
 type Step struct {
-	Chain Chain // with the revision at its end
+	Chain Chain // the policy history, including the new revision
 	By    Authority
 	Delay Seconds // how long a host must wait before it applies the revision
 }
@@ -62,7 +62,9 @@ func (c Chain) Next(s Signed) (Step, Reason) {
 		next.by = by
 		return Step{append(slices.Clone(c), next), by, delay}, OK
 	}
-	if next.Stops != "" { // a stop repeats the current policy, and needs one steward without MFA
+	// This revision cancels a delayed one. It must leave the policy unchanged. One steward's signature is enough, and
+	// MFA is not required.
+	if next.Stops != "" {
 		if signed, _ := old.countStewards(s); signed == 0 || old.Stewards.Delay == 0 || !repeats(old, next) {
 			return Step{}, InvalidStop
 		}
@@ -88,8 +90,8 @@ func (c Chain) Next(s Signed) (Step, Reason) {
 	return Step{}, TooFewStewards
 }
 
-// countStewards returns how many stewards signed. Every signature must be a custodian's, or a steward's that satisfies
-// all the MFA settings.
+// countStewards returns how many stewards signed, ignoring the signatures of custodians. It refuses if anyone else
+// signed, or if a steward's signature does not meet all the given MFA settings.
 func (p *Policy) countStewards(s Signed, factors ...string) (int, Reason) {
 	signed := map[string]bool{}
 	for _, signature := range s.Signatures {
@@ -130,8 +132,8 @@ func decodePolicy(s Signed) (*Policy, Reason) {
 	return p, OK
 }
 
-// isSafe checks the rules for a policy that other rules rely on: no threshold is zero, and no key, account or subject
-// stands for two users.
+// isSafe checks the properties of a policy that the rest of the model assumes. No required number of signatures may be
+// zero, and no two users may share a key, an account or an SSO subject.
 func (p *Policy) isSafe() bool {
 	keys := p.custodianKeys()
 	var accounts, subjects []string

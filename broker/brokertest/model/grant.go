@@ -15,22 +15,25 @@ type GrantProof struct {
 // Grant is what a grant proof gives under the newest revision.
 type Grant struct {
 	ID, Person, Role string
-	Account          string            // the holder's own account, or ""
-	Hosts            []string          // as requested and narrowed by approvers; empty if only Labels select, or for admin roles
-	Labels           map[string]string // the labels that the request gives instead of hosts
-	From, Until      Time              // the window, excluding Until; it can end earlier on a particular host
-	Keys             []string          // the keys that may get certificates, sorted
-	Admin            string            // "operator", "auditor" or ""
-	Extends          string            // the ID of the grant whose sessions continue under this one
-	Ways             []Way
-	Rights           Role
+	Account          string // the holder's own account, or ""
+	// The requested hosts, less any that approvers excluded. It is empty if labels alone select the hosts, and for
+	// admin roles.
+	Hosts       []string
+	Labels      map[string]string // the labels that the request gives instead of hosts
+	From, Until Time              // the window, excluding Until; it can end earlier on a particular host
+	Keys        []string          // the keys that may get certificates, sorted
+	Admin       string            // "operator", "auditor" or ""
+	Extends     string            // the ID of the grant whose sessions continue under this one
+	Ways        []Way
+	Rights      Role
 
 	request request
 	since   Chain // the revisions from the request's to the newest
-	newest  Time  // when the newest of its messages was created
+	newest  Time  // when the newest message in the grant proof was created
 }
 
-// Prove says what a grant proof gives under the newest revision, whatever the host and the time.
+// Prove checks a grant proof under the newest revision, and returns the grant. It does not consider a particular host
+// or time; Grant.On does.
 func (c Chain) Prove(p GrantProof, published Published) (Grant, Reason) {
 	r, why := c.checkRequest(decode(p.Request), published)
 	if why != OK {
@@ -74,7 +77,8 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 		g.newest = max(g.newest, d.Created)
 	}
 	for _, p := range g.since {
-		duration = min(duration, p.Roles[r.Role].Longest) // no later revision makes a window longer
+		// Use the role's lowest limit since the request, so that raising the limit does not lengthen an existing grant.
+		duration = min(duration, p.Roles[r.Role].Longest)
 	}
 
 	approvals := c.approvals(r, decisions, published)
@@ -100,8 +104,9 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 	return g, OK
 }
 
-// eligibleUntil returns when the holder's eligibility ends, or zero if they have none when the window starts. The
-// newest revision decides whether they are eligible, but it cannot move an end that an earlier one has set.
+// eligibleUntil returns when the holder's eligibility ends. It returns zero if, under the newest revision, they are not
+// eligible at the start of the window. The end is the earliest that any revision since the request has set, so a later
+// revision cannot postpone it.
 func (g Grant) eligibleUntil(h *Host) Time {
 	until := g.request.eligibleUntil(g.request.policy, g.From, h)
 	for _, p := range g.since {
@@ -110,8 +115,9 @@ func (g Grant) eligibleUntil(h *Host) Time {
 	return until
 }
 
-// addKey adds the key of a request for a further certificate. The holder signs it with a listed key that could have
-// requested the grant, or with the very key that did.
+// addKey checks a request for a certificate for one more key, and adds that key to the grant. The holder must sign it
+// with the key that signed the original request, or with another of their keys in the policy that meets the role's MFA
+// rules.
 func (c Chain) addKey(g Grant, m *message) (Grant, Reason) {
 	r := g.request
 	if why := c.checkHeader(m, "certificate"); why != OK {
@@ -141,7 +147,7 @@ func (c Chain) addKey(g Grant, m *message) (Grant, Reason) {
 	return g, OK
 }
 
-// On says whether something may start under the grant on a host now, and when it must end.
+// On checks whether the grant allows a login or sudo run to start on a host now, and returns when it must end.
 func (g Grant) On(h Host, now Time) (until Time, why Reason) {
 	until, why = g.endOn(h)
 	switch {

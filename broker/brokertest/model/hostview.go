@@ -2,8 +2,9 @@ package model
 
 import "slices"
 
-// Now is one moment on two clocks. Windows and the policy's expiry use Wall, which can be set. Delays and offline
-// limits use True, which never jumps and also runs while the host is down.
+// Now is one moment as read on two clocks. Wall is the host's system clock, which can be changed. It is used for grant
+// windows and the policy's expiry. True is the real time, which never jumps and keeps running while the host is down.
+// It is used for delays and offline limits.
 type Now struct{ Wall, True Time }
 
 // HostView tracks the messages that one host has received, genuine or not. It gives an upper bound on access: the real
@@ -14,21 +15,22 @@ type HostView struct {
 	host     Host
 	identity string
 
-	contact   Time // the last heartbeat, on the true clock; zero if there was none
+	contact   Time // when the last heartbeat arrived (as Now.True); zero if none has
 	revisions []shownRevision
-	due       int              // the number of the newest revision that the host had to apply
-	ended     map[string]bool  // by grant ID
-	blocked   map[string]Block // the newest block of each key
-	epoch     uint64
-	removed   bool
-	forked    bool
+	// The host must have applied all revisions up to this number, because it received them and they have no delay left.
+	due     int
+	ended   map[string]bool  // by grant ID
+	blocked map[string]Block // the newest block of each key
+	epoch   uint64
+	removed bool
+	forked  bool
 }
 
 // shownRevision is a revision with the signatures that it had when it was shown.
 type shownRevision struct {
 	Signed
 	hash        string
-	at, contact Time // when it was shown, and the last heartbeat before that
+	at, contact Time // when the host received the revision, and when it received the last heartbeat before that
 }
 
 // NewHostView returns the view of a host that has just enrolled, with this identity key.
@@ -103,11 +105,13 @@ func (v *HostView) ShowAnnounced(s Signed, now Now) {
 	v.revisions = append(v.revisions, shownRevision{s, s.Hash(), now.True, v.contact})
 }
 
-// ShowRevision records a revision that a broker says is in force. Call Follow afterwards.
+// ShowRevision records that the host received a revision that, according to a broker, is in force. Call Follow
+// afterwards.
 //
-// The host must apply the next revision if it has no delay. It must treat the policy as forked, and stop granting, if
-// the stewards signed two undelayed revisions with the same number, or if this revision would have replaced or stopped
-// a delayed one that the host has already applied.
+// If it is the next revision and has no delay, the host must apply it. In two cases, the host must instead treat the
+// policy as forked, and stop granting access. The first is that the stewards signed two revisions with the same number,
+// neither with a delay. The second is that the host has already applied a delayed revision that this one would have
+// replaced or stopped.
 func (v *HostView) ShowRevision(s Signed, now Now) {
 	v.ShowAnnounced(s, now)
 	p, why := decodePolicy(s)
@@ -127,8 +131,8 @@ func (v *HostView) ShowRevision(s Signed, now Now) {
 	}
 }
 
-// Follow checks the real host's policy history, given as hashes, and advances the view to match. The host may move only
-// forwards, and only to revisions that are valid and whose delay is over.
+// Follow checks the revisions that the host under test has applied, given as hashes, and updates the model to match.
+// The host must never undo a revision, and may apply one only if it is valid and its delay has passed.
 func (v *HostView) Follow(hashes []string, now Now) Reason {
 	for i, p := range v.chain {
 		if i >= len(hashes) || hashes[i] != p.Hash {
@@ -146,7 +150,8 @@ func (v *HostView) Follow(hashes []string, now Now) Reason {
 	return OK
 }
 
-// adopt applies a revision if any copy that the host was shown has valid signatures and a delay that is over.
+// adopt applies the revision with this hash, if the host was allowed to. The host may have received it several times
+// with different signatures. One copy with valid signatures whose delay has passed is enough.
 func (v *HostView) adopt(hash string, now Now) Reason {
 	shown := filter(v.revisions, func(r shownRevision) bool { return r.hash == hash })
 	why := RevisionUnseen
@@ -183,10 +188,10 @@ func (v *HostView) mayStartAnything() Reason {
 
 // isOffline reports whether the host has been out of contact for longer than a role allows.
 func (v *HostView) isOffline(role Role, now Now) bool {
-	const connected Seconds = 15 // three heartbeats
+	const connected Seconds = 15 // a host counts as online for three heartbeat intervals
 	return role.Offline.Mode != "window" && now.True-v.contact > max(role.Offline.Grace, connected)
 }
 
-// isBlocked reports whether a blocked key signed the message. A certificate for a blocked key is not the agent's
-// concern: the PAM module refuses it.
+// isBlocked reports whether the message was signed with a blocked key. It does not check the keys that the message
+// requests certificates for. The agent does not either, because the PAM module refuses a login with a blocked key.
 func (v *HostView) isBlocked(m *message) bool { return v.HasBlocked(m.signature.Key) }

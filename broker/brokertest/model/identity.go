@@ -15,7 +15,7 @@ import (
 // actor is the signer of a message, as established by the policy and any SSO token.
 type actor struct {
 	name    string
-	listed  bool   // the policy lists the key for this name; otherwise only the provider vouches
+	listed  bool   // The policy lists the signing key for this user. If it does not, the identity rests on the SSO token alone.
 	machine bool   // a workload identity
 	account string // their own account, or ""
 
@@ -24,12 +24,14 @@ type actor struct {
 	groups          []string // such as corp:dba
 	passedMFA       bool
 	since, until    Time // the SSO session's lifetime; without a session, until is never
-	authenticated   Time // when the user logged in; later than since if the provider backdates iat
-	claims          claims
+	// When the user logged in. This can be after the session's start, because some providers backdate a token's issue
+	// time (iat).
+	authenticated Time
+	claims        claims
 }
 
-// isAmong reports whether any of the user or group names matches the actor. A token alone never gives the rights of a
-// listed user.
+// isAmong reports whether the actor is one of the named users, or in one of the named groups. For users and groups that
+// the policy defines, the actor must have signed with a key from the policy. An SSO token is not enough.
 func (p *Policy) isAmong(a actor, names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		return slices.Contains(a.groups, name) || (a.machine && name == a.name) ||
@@ -92,7 +94,9 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 		why = a.readUser(p, issuer, binding)
 	}
 
-	for _, p := range c[m.Policy.Revision-1:] { // no later revision makes a session longer
+	// Use the shortest session length since the message was signed, so that raising the limit does not lengthen an
+	// existing session.
+	for _, p := range c[m.Policy.Revision-1:] {
 		lasts := p.Issuers[a.issuer].Lasts
 		if a.machine {
 			lasts = p.Machines[a.name].Lasts

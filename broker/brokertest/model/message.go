@@ -103,29 +103,29 @@ type message struct {
 		Salt   string `json:"salt"`
 	} `json:"sign_in"`
 
-	Role      string            `json:"role"`      // request
-	Ticket    string            `json:"ticket"`    // request
-	At        Time              `json:"at"`        // request
-	Extends   string            `json:"extends"`   // request
-	Admin     string            `json:"admin"`     // request
-	Hosts     []string          `json:"hosts"`     // request, decision
-	Duration  Seconds           `json:"duration"`  // request, decision
-	Reason    string            `json:"reason"`    // request, decision
-	Keys      []string          `json:"keys"`      // request, block
-	Labels    map[string]string `json:"labels"`    // request, host-token
-	Expires   Time              `json:"expires"`   // request, host-token
-	Request   string            `json:"request"`   // decision
-	Verdict   string            `json:"verdict"`   // decision
-	Grant     string            `json:"grant"`     // certificate
-	Key       string            `json:"key"`       // certificate
-	Name      string            `json:"name"`      // host-token, removal
-	Addresses []string          `json:"addresses"` // host-token
-	Pool      string            `json:"pool"`      // host-token
-	Admitted  Time              `json:"admitted"`  // host-token
-	Identity  string            `json:"identity"`  // removal
-	Of        string            `json:"of"`        // block
-	Lift      bool              `json:"lift"`      // block
-	Epoch     uint64            `json:"epoch"`     // restore
+	Role      string            `json:"role"`      // used in requests
+	Ticket    string            `json:"ticket"`    // used in requests
+	At        Time              `json:"at"`        // a request's scheduled start
+	Extends   string            `json:"extends"`   // the ID of the grant that a request extends
+	Admin     string            `json:"admin"`     // the admin duty that a request is for
+	Hosts     []string          `json:"hosts"`     // used in requests and decisions
+	Duration  Seconds           `json:"duration"`  // used in requests and decisions
+	Reason    string            `json:"reason"`    // used in requests and decisions
+	Keys      []string          `json:"keys"`      // the keys to certify in a request, or to block in a block
+	Labels    map[string]string `json:"labels"`    // used in requests and host tokens
+	Expires   Time              `json:"expires"`   // used in requests and host tokens
+	Request   string            `json:"request"`   // the hash of the request that a decision is about
+	Verdict   string            `json:"verdict"`   // whether a decision approves or denies
+	Grant     string            `json:"grant"`     // the grant that a certificate request is for
+	Key       string            `json:"key"`       // the key that a certificate request is for
+	Name      string            `json:"name"`      // the host's name, in host tokens and host removals
+	Addresses []string          `json:"addresses"` // used in host tokens
+	Pool      string            `json:"pool"`      // used in host tokens
+	Admitted  Time              `json:"admitted"`  // in a host token, when the machine got its first token
+	Identity  string            `json:"identity"`  // the host's identity key, in a host removal
+	Of        string            `json:"of"`        // the user whose keys a block is about
+	Lift      bool              `json:"lift"`      // turns a block into an unblock
+	Epoch     uint64            `json:"epoch"`     // the epoch that a restore begins
 
 	hash, grantID string
 	signature     Signature
@@ -145,7 +145,8 @@ func decode(s Signed) *message {
 	return m
 }
 
-// checkHeader checks that somebody signed the message as this kind, for this deployment, under one of its revisions.
+// checkHeader makes the checks that all messages share. The message must be of the expected kind, have a valid
+// signature, and name this deployment and one of its revisions. It does not check who owns the signing key.
 func (c Chain) checkHeader(m *message, kind string) Reason {
 	switch n := m.Policy.Revision; {
 	case m.Kind == "":

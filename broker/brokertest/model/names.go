@@ -41,7 +41,8 @@ func (p *Policy) namesakes(a actor) (users []string) {
 	return users
 }
 
-// mayCountTwice reports whether an approver may be the requester, or a listed approver, under a second name.
+// mayCountTwice reports whether an approver might be the same human as the requester, or as an approver whom the policy
+// lists. For example, the SSO user alice@corp might be the listed user alice.
 func (r request) mayCountTwice(by actor) bool {
 	var approvers []string
 	for _, part := range r.role.parts() {

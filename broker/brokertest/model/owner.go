@@ -2,12 +2,15 @@ package model
 
 // Owner names the human for whom a host has created an account: a listed user, or a subject at an identity provider.
 type Owner struct {
-	Person          string
-	Since           uint64 // the revision since which Person is listed; a name that is re-added may be another user's
+	Person string
+	// The revision that last added Person to the policy. A name that was removed and added again may belong to someone
+	// else.
+	Since           uint64
 	Issuer, Subject string // Issuer is the provider's URL
 }
 
-// Owners returns the owners whose host-created accounts a grant's holder may use.
+// Owners returns all identities of a grant's holder. The holder may use an account that a host has created for any of
+// them.
 func (c Chain) Owners(g Grant) map[Owner]bool {
 	p := c.Newest()
 	by := g.request.by

@@ -140,7 +140,7 @@ type SudoRule struct {
 	Commands []string `json:"commands"`
 }
 
-// Eligibility is an entry of eligible or active. Fields that are not set do not limit it.
+// Eligibility is one entry in a role's "eligible" or "active" list. From, Until and Hosts are optional limits.
 type Eligibility struct {
 	Who   string    `json:"who"`
 	From  Time      `json:"from"`
@@ -148,7 +148,7 @@ type Eligibility struct {
 	Hosts *Selector `json:"hosts"`
 }
 
-// Part is one part of a quorum.
+// Part is one of a role's approval requirements: Count approvals from the users and groups in From.
 type Part struct {
 	Count int      `json:"count"`
 	From  []string `json:"from"`
@@ -208,8 +208,8 @@ type Host struct {
 	Name     string
 	Labels   map[string]string // from its token; the policy can replace them
 	Pool     string
-	Admitted Time // when its first token was signed
-	Restored Time // when the newest restore that it knows was signed
+	Admitted Time // when the host's first enrolment token was signed
+	Restored Time // the time of the brokers' latest restore from backup that the host knows of
 }
 
 // labelsOf returns the labels that a host has under this revision.

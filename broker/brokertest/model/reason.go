@@ -75,7 +75,7 @@ const (
 	NotInPool Reason = "not-in-pool"
 )
 
-// Reasons that follow from what a host has been shown.
+// Reasons that depend on which messages a host has received; see HostView.
 const (
 	NoGrant         Reason = "no-grant"
 	Ended           Reason = "ended"

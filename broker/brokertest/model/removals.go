@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// repeats reports whether next has the same content as old, which a revision that stops a waiting one must have.
+// repeats reports whether two revisions have the same content. A revision that cancels a delayed revision must repeat
+// the current one in this way.
 func repeats(old, next *Policy) bool { return len(next.Pins) == 0 && sameExcept(old, next) }
 
 // removable lists the fields that onlyRemoves compares one by one. A star stands for any name.
@@ -30,7 +31,9 @@ func onlyRemoves(old, next *Policy) bool {
 	for key := range next.Pins {
 		strongest := Signature{Key: key, Touched: true, Verified: true}
 		if old.checkOperator(&message{Person: old.ownerOf(key), signature: strongest}) != OK {
-			return false // pinning a former operator's key confirms hosts that were in doubt
+			// A pin vouches for messages that a key has signed. For a former operator's key, that makes doubtful hosts
+			// trusted, which is more than a removal.
+			return false
 		}
 	}
 
@@ -41,7 +44,7 @@ func onlyRemoves(old, next *Policy) bool {
 			return false
 		}
 		if slices.Contains(old.Stewards.People, name) && !subset(was.Keys, user.Keys) {
-			return false // the steward might no longer be able to stop a revision
+			return false // Removing a steward's key must wait, because it could leave that steward unable to stop a delayed revision.
 		}
 	}
 
@@ -61,7 +64,9 @@ func onlyRemoves(old, next *Policy) bool {
 			return false
 		}
 		if len(next.People) < len(old.People) && role.OwnAccount != "" && old.Roles[name].isOpenToDirectory() {
-			return false // an SSO user could claim the account of the user who left
+			// Removing a user must wait here, because it frees their Unix account, which an SSO user could then claim
+			// through this role.
+			return false
 		}
 	}
 
@@ -76,7 +81,8 @@ func (r Role) isWithin(old Role) bool {
 		approvers = append(approvers, part.From...)
 	}
 
-	// The quorum's parts must match the old parts in any order, ignoring names that are no longer in any part.
+	// quorum puts a role's approval requirements into a form that can be compared. It ignores their order, and leaves
+	// out the approvers whom the new role has dropped entirely.
 	quorum := func(role Role) (parts []string) {
 		for _, part := range role.parts() {
 			stay := filter(part.From, func(name string) bool { return slices.Contains(approvers, name) })
@@ -93,7 +99,8 @@ func (r Role) isWithin(old Role) bool {
 		areWithin(r.eligibilities(), old.eligibilities()) && areWithin(r.Active, old.Active)
 }
 
-// areWithin reports whether each entry is one of the old ones, perhaps for a shorter time or now limited to some hosts.
+// areWithin reports whether the new eligibility entries give no more than the old ones. Each must match an old entry,
+// but may shorten its time or add a host limit where there was none.
 func areWithin(entries, old []Eligibility) bool {
 	return all(entries, func(e Eligibility) bool {
 		return slices.ContainsFunc(old, func(o Eligibility) bool {

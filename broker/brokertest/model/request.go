@@ -7,16 +7,17 @@ import (
 	"unicode/utf8"
 )
 
-// request is a request that meets its role's demands under the newest revision.
+// request is a request message that has passed checkRequest, with its role and signer under the newest revision.
 type request struct {
 	*message
 	policy *Policy
 	role   Role
 	by     actor
-	active bool // the role's active list covers the request, so it needs no approval
+	active bool // the requester is in the role's "active" list for these hosts, and so needs no approval
 }
 
-// earliestStart returns when the window starts if no approval comes later.
+// earliestStart returns the request's scheduled start or its creation time, whichever is later. A late approval can
+// delay the window further.
 func (m *message) earliestStart() Time { return max(m.Created, m.At) }
 
 func (c Chain) checkRequest(m *message, published Published) (request, Reason) {
@@ -65,7 +66,8 @@ func (r request) checkContent() Reason {
 	return OK
 }
 
-// mayCertify reports whether the requester may have a certificate for a key: not if it is another user's.
+// mayCertify reports whether the requester may get a certificate for a key. Any key is allowed, unless the policy lists
+// it for another user.
 func (r request) mayCertify(key string) bool {
 	owner := r.policy.ownerOf(key)
 	return owner == "" || owner == r.Person
@@ -78,7 +80,9 @@ func (r request) checkSigner() Reason {
 	}
 	at := r.Created
 	if r.role.needsNoApproval() {
-		at = r.earliestStart() // no approver would notice a request that is backdated
+		// Measure the login's age at the start of the window. The requester could backdate Created, and there is no
+		// approver to notice.
+		at = r.earliestStart()
 	}
 	return r.role.checkMFA(r.factor(), r.by, r.signature, at)
 }
@@ -91,16 +95,17 @@ func (r request) factor() string {
 	return r.role.Factors.Ask
 }
 
-// needsTouch reports whether the request must be signed with a security key, because a stolen key file would otherwise
-// be enough to get the role.
+// needsTouch reports whether the request must be signed by touching a security key. That is the default for roles
+// without approval, where a stolen key file would otherwise be enough to get access.
 func (r request) needsTouch() bool {
 	return r.role.needsNoApproval() && !r.role.PlainKey && r.role.Factors.Ask != "sign-in" && !r.active && !r.by.machine
 }
 
 func (r Role) needsNoApproval() bool { return r.Approvals.None || r.Emergency }
 
-// checkMFA checks sign_in and second_factor, for a requester or an approver. A TOTP code passes, because only brokers
-// can check it. Software can set the flags of a security key, so they count only for a key that the policy lists.
+// checkMFA checks that a requester or an approver meets the role's SSO and MFA requirements. A TOTP requirement always
+// passes, because only brokers can check codes. A security key counts only if the policy lists it, because software can
+// imitate one.
 func (r Role) checkMFA(factor string, a actor, s Signature, at Time) Reason {
 	switch {
 	case r.SignIn != "" && a.issuer != r.SignIn && !a.machine:
@@ -129,8 +134,8 @@ func (p *Policy) validFor(a actor, at Time, entries []Eligibility) []Eligibility
 	return filter(entries, func(e Eligibility) bool { return p.isAmong(a, e.Who) && e.From <= at && at < e.end() })
 }
 
-// isActiveUnder reports whether the role's active list covers the requester on every requested host, at the request's
-// earliest start.
+// isActiveUnder reports whether the requester is in the role's "active" list, whose users need no approval. Their
+// entries must cover every requested host, and be valid at the request's earliest start.
 func (r request) isActiveUnder(p *Policy) bool {
 	var hosts []string
 	for _, e := range p.validFor(r.by, r.earliestStart(), p.Roles[r.Role].Active) {
@@ -142,8 +147,8 @@ func (r request) isActiveUnder(p *Policy) bool {
 	return len(r.Hosts) > 0 && subset(r.Hosts, hosts)
 }
 
-// eligibleUntil returns when the requester's eligibility under a revision ends, for a window that starts at from. It is
-// zero if there is none. With a host, only the entries for that host count.
+// eligibleUntil returns when the requester's eligibility ends according to revision p. It returns zero if they are not
+// eligible at the time from. If a host is given, only eligibility for that host counts.
 func (r request) eligibleUntil(p *Policy, from Time, h *Host) (until Time) {
 	role := p.Roles[r.Role]
 	entries := role.Active

@@ -66,7 +66,8 @@ func (b *Builder) Add(leaf []byte) error {
 }
 
 func (b *Builder) keep(e event.Event, leaf []byte) {
-	// Forget the previous machine with this name now, so that the snapshot does not depend on when b.tidy last ran.
+	// When a host enrols, drop the events of any previous machine with that name. Leaving this to b.tidy would make the
+	// snapshot depend on when tidy last ran.
 	if enrolled, is := e.(*event.HostEnrolled); is {
 		for _, kind := range ofEarlierMachine {
 			delete(b.kept, slot{aboutHost, string(enrolled.Host), kind})
@@ -87,8 +88,9 @@ func (b *Builder) tidy() (tiles.Edge, error) {
 	return edge, err
 }
 
-// Carryover returns the snapshot of the events so far. They must fill whole bundles, and end with the last event of a
-// command. The Builder can still be used afterwards.
+// Carryover returns the archive snapshot of the events added so far. Their number must be a multiple of audit.Width.
+// They must also not stop midway through the events that one state machine command produced. The Builder can still be
+// used afterwards.
 func (b *Builder) Carryover() (*Carryover, error) {
 	edge, err := b.tidy()
 	if err != nil {

@@ -79,7 +79,7 @@ func (b *Carryover) State() (*fsm.State, error) {
 	return state, err
 }
 
-// Statement returns what an operator signs so that brokers drop the events.
+// Statement returns the message that an operator signs to let brokers drop the events that this snapshot replaces.
 func (b *Carryover) Statement(head statement.Head) statement.Archive {
 	return statement.Archive{Head: head, Size: b.Size(), Root: b.Edge().Root, Until: b.Until(),
 		Carryover: statement.HashOf(b.Bytes())}

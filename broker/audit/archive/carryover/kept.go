@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// slot is the key under which a snapshot keeps the newest event of one kind about one thing, such as a host. The event
-// is kept for as long as the state knows that thing.
+// slot is a key for the events that an archive snapshot keeps, such as "the enrolment of host db1". Each slot holds
+// only its newest event. The slot is dropped once its host, request or session is no longer in the brokers' state.
 type slot struct {
 	about thing
 	name  string
@@ -27,13 +27,14 @@ const (
 	aboutDeployment thing = iota // events about the deployment are kept for ever
 	aboutHost
 	aboutRequest
-	aboutReport // a break-glass session or a request made on a host, by the index of its report
+	aboutReport // A break-glass session, or a request made on a host. The slot's name is the log index of the host's report.
 )
 
-// ofEarlierMachine lists the kinds of slots that become obsolete when a host of the same name enrols.
+// ofEarlierMachine lists the kinds of kept events that are dropped when a host name is enrolled again, because they
+// describe the previous machine.
 var ofEarlierMachine = []string{"HostRenewed", "HostDropped", string(statement.HostReady), string(statement.HostPrivileges)}
 
-// slotsOf returns the slots in which an event is kept. Most events have none.
+// slotsOf returns the keys under which an archive snapshot keeps an event. Most events are not kept, and get nil.
 func slotsOf(ev event.Event) []slot {
 	kind := string(ev.Head().Kind)
 	index := indexName(ev.Head().Index)
@@ -71,8 +72,9 @@ func slotsOf(ev event.Event) []slot {
 	return nil
 }
 
-// slotsOfKeys returns a slot for each key in a block or unblock message. The newest message about each key must be
-// kept, because brokers send it to hosts and the state does not store unblocks.
+// slotsOfKeys returns one slot for each SSH key that a message blocks or unblocks, so that the snapshot keeps the
+// newest message about each key. Brokers must be able to send that message to hosts, and their state does not store
+// unblocks.
 func slotsOfKeys(p statement.Proof) (slots []slot) {
 	var block statement.Block
 	_ = json.Unmarshal(p.Payload, &block) // the state machine has already validated the payload
@@ -82,8 +84,9 @@ func slotsOfKeys(p statement.Proof) (slots []slot) {
 	return slots
 }
 
-// neededBy returns a function that reports whether the state still knows the thing that a slot is about. Once the state
-// has forgotten it, only a new event can bring it back.
+// neededBy returns a function that reports whether a kept event is still needed, because its host, request or session
+// is still in the state. Dropping the other events is safe: anything that has left the state can return only with a new
+// event.
 func neededBy(state *fsm.State) func(slot) bool {
 	reports := map[string]bool{}
 	reviews := map[broker.Stem]bool{}

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Open decodes an untrusted snapshot, and checks that an operator of this deployment signed for exactly these bytes. It
-// retains data.
+// Open decodes an untrusted archive snapshot. It checks that p is signed by an operator of this deployment, and
+// contains the hash of exactly this snapshot. The result keeps a reference to data.
 func Open(data []byte, p statement.Proof, chain policy.Chain) (*Carryover, error) {
 	body, err := OpenStatement(p, chain)
 	if err != nil {
@@ -24,9 +24,9 @@ func Open(data []byte, p statement.Proof, chain policy.Chain) (*Carryover, error
 	return c, err
 }
 
-// OpenStatement checks that an operator signed a message about the archive. The signer may be an operator in the
-// revision that the message names or in any later one, since brokers may have accepted it under those. So the message
-// stays valid after that operator leaves.
+// OpenStatement verifies that a message about the archive was signed by an operator. It tries the policy revision that
+// the message names and every later one, because any of them may have been in force when brokers accepted the message.
+// The message therefore stays valid after its operator has left.
 func OpenStatement(p statement.Proof, chain policy.Chain) (statement.Archive, error) {
 	body, opened, err := broker.OpenStatement[statement.Archive](chain, p)
 	if err != nil {

@@ -60,7 +60,8 @@ func (p *credentialProcess) renew(ctx context.Context, now func() time.Time) err
 		return fmt.Errorf("printed credentials that expired at %s; log in again, and check this computer's clock",
 			p.keys.Expires.Format(time.RFC3339))
 	}
-	// A command with its own cache may return credentials that expire sooner than renewalMargin.
+	// Renew renewalMargin before the expiry, but use the credentials for at least half of their remaining life. A
+	// command with its own cache may return credentials that are already within that margin.
 	p.renewAt = p.keys.Expires.Add(-min(renewalMargin, left/2))
 	return nil
 }

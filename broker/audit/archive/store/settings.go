@@ -106,8 +106,8 @@ func addSection(to map[string]string, text, section string) {
 	}
 }
 
-// addressOf returns a bucket's URL. It uses the virtual-hosted style only at Amazon, and only for names without a dot,
-// which Amazon's certificate covers.
+// addressOf returns a bucket's URL. At Amazon, the bucket's name goes into the host name, unless it contains a dot,
+// which Amazon's TLS certificate would not cover. In all other cases it goes into the path.
 func (s settings) addressOf(bucket string) (url.URL, error) {
 	if s.endpoint == "" {
 		host := "s3." + s.region + ".amazonaws.com"

@@ -12,7 +12,8 @@ import (
 // and our write. We cannot prevent that race, so we write only to a bucket that keeps both versions, and report any
 // conflict.
 
-// checkVersioning verifies, before anything is written, that a replaced file would be kept and noticed.
+// checkVersioning checks that the bucket keeps old versions of files, and that we may list them. Both are needed to
+// keep and detect an overwritten file, so call it before writing anything.
 func (b *bucket) checkVersioning(ctx context.Context, key string) error {
 	var versioning struct{ Status string }
 	err := b.query(ctx, url.Values{"versioning": {""}}, &versioning)
