@@ -19,7 +19,7 @@ func (s Stem) SudoersFile() string { return grantPrefix + string(s) }
 // ParsePrincipal reads a certificate principal, "pim-g-" and a stem.
 func ParsePrincipal(s string) (Stem, error) { return cutID(s, unitPrefix) }
 
-// ParseUnit reads a unit's name, "pim-g-", a stem and ".service".
+// ParseUnit extracts the Stem from a systemd unit name of the form pim-g-STEM.service.
 func ParseUnit(s string) (Stem, error) {
 	principal, ok := strings.CutSuffix(s, unitSuffix)
 	if !ok {

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// eligibleAt returns the requester's eligibilities that are valid on any host at the given time, and when the last of
-// them ends. A preapproved request uses only the role's active assignments, so that its grant cannot outlast the
-// preapproval.
+// eligibleAt returns the requester's eligibility entries that are valid at the given time, whatever their hosts, and
+// when the last of them ends. For a preapproved request it considers only the role's Active list, so that the grant
+// cannot outlast the preapproval.
 func eligibleAt(doc *policy.Document, req SignedRequest, from statement.Time) (eligibilities []policy.Eligibility,
 	last statement.Time) {
 	all := doc.EligibilityOf(req.Person, req.Role)
@@ -36,9 +36,12 @@ func eligibleAt(doc *policy.Document, req SignedRequest, from statement.Time) (e
 	return eligibilities, last
 }
 
-// eligibleSince applies eligibleAt to the earlier policy revisions, starting with the one that the request names. It
-// returns the distinct results that limit the window, and the earliest of their ends. A revision that postpones the end
-// of an eligibility therefore does not extend a window that the old end had cut short.
+// eligibleSince returns the limits that earlier policy revisions put on the requester's eligibility. It calls
+// eligibleAt for each earlier revision, starting with the one that the request names, and leaves out duplicate and
+// unlimited results. It also returns the earliest of their ends.
+//
+// This keeps a new revision from lengthening a grant. If a grant was cut short because the eligibility ended on Friday,
+// it still ends on Friday after the stewards renew the eligibility.
 func eligibleSince(c policy.Chain, req SignedRequest, from statement.Time) (earlier [][]policy.Eligibility,
 	last statement.Time) {
 	last = Never
@@ -86,9 +89,9 @@ func (g Grant) On(h Host) Grant {
 	return g
 }
 
-// eligibleUntilOn returns the latest end among the eligibilities that cover a host at the given time. If none covers
-// the host, the result is Never. That is safe because the result only shortens windows, and LiveOn refuses a host for
-// which the holder is not eligible.
+// eligibleUntilOn returns when the holder's eligibility for a host ends, considering only the entries that cover the
+// host at the given time. If no entry covers the host, it returns Never, meaning no limit. That gives no access: the
+// result is only used to shorten a window, and LiveOn separately refuses a host for which the holder is not eligible.
 func eligibleUntilOn(eligibilities []policy.Eligibility, h Host, from statement.Time) statement.Time {
 	last := statement.Time(0)
 	for _, e := range eligibilities {
@@ -128,7 +131,9 @@ func checkRoleRequirements(doc *policy.Document, role policy.Role, req SignedReq
 	}
 
 	freshAt := req.Created
-	if role.NeedsNoApproval() { // there is no approver to notice a backdated request
+	// Without approval, the SSO login must still be recent when the window starts. The creation time is not enough: the
+	// requester could backdate it, and there is no approver to notice.
+	if role.NeedsNoApproval() {
 		freshAt = req.EarliestStart()
 	}
 	if err := claims.CheckDemands(role, req.Role, role.Factors.Ask, req.SignedIn, freshAt); err != nil {
@@ -143,9 +148,13 @@ func (req SignedRequest) needsTouch(role policy.Role) bool {
 	return role.NeedsTouch() && (req.SignedIn == nil || !req.SignedIn.Machine)
 }
 
-// checkCertificateSigner checks the signer of a message that adds a key to a grant. A stolen plain key must not be able
-// to add a key to a grant that required a security key. The only unlisted key that may sign is the one that signed the
-// request. Otherwise an identity provider, or another job of the same workload identity, could join an approved grant.
+// checkCertificateSigner checks who signed a message that adds a key to a grant. There are two rules.
+//
+// If the request needed a security key, so does this message. Otherwise a stolen plain key could be used to join the
+// grant.
+//
+// If the signing key is not listed in the policy, it must be the key that signed the request. Otherwise the identity
+// provider, or another job of the same workload identity, could join an approved grant.
 func checkCertificateSigner(doc *policy.Document, req SignedRequest, o statement.Opened) error {
 	sameUnlistedKey := req.SignedIn.ProvidersWord() && o.Signers[0].Key == req.Signer.Key
 	if sameUnlistedKey {

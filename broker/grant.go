@@ -37,8 +37,8 @@ type Grant struct {
 
 	// The holder's eligibilities under the current policy; empty if one of them is unlimited in both time and hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
-	// The holder's eligibilities under earlier revisions since the request, kept so that a later revision cannot extend
-	// the window.
+	// Earlier holds the holder's eligibilities under each earlier revision since the request. Their end dates still
+	// apply, so a revision that renews an eligibility does not lengthen an existing grant.
 	Earlier [][]policy.Eligibility `json:"earlier,omitempty"`
 
 	Extends GrantID        `json:"extends,omitzero"` // the earlier grant whose sessions continue under this one
@@ -65,11 +65,13 @@ func (g Grant) Extensions() []string {
 	return names
 }
 
-// Host is what a host knows about itself.
+// Host holds the facts about a host that decide whether a grant is valid on it.
 //
-// A request from before Admitted is invalid there, because the requester cannot have meant this machine. The exception
-// is a grant that selects hosts by label alone, which is meant to cover hosts that enrol later. A request from before
-// Restored is always invalid, because the restore may have lost its revocation.
+// The host refuses a grant that was requested before the Admitted time, because the requester cannot have meant this
+// machine. The exception is a grant that selects hosts by label alone, which is meant to cover hosts that enrol later.
+//
+// The host refuses every grant that was requested before the Restored time. Such a grant may have been revoked, and
+// restoring the brokers from a backup may have lost the revocation.
 type Host struct {
 	Name     statement.HostName
 	Labels   map[string]string

@@ -28,8 +28,9 @@ func Selects(g Grant, host statement.HostName, labels map[string]string) bool {
 	return g.Names(host, labels) && (len(g.Hosts) > 0 || g.Reach.Selects(host, labels))
 }
 
-// LastSelecting returns the newest revision under which a grant Selects a host, or 0 if there is none. It goes back to
-// the revision that the request names, because a host that is cut off keeps the revision that it has.
+// LastSelecting returns the newest policy revision under which a grant applies to a host (see Selects), or 0 if there
+// is none. It considers every revision since the request, because a host that has lost contact with the brokers may
+// still be using any of them.
 func LastSelecting(c policy.Chain, requested uint64, g Grant, host statement.HostName,
 	labelsUnder func(*policy.Document) map[string]string) uint64 {
 	for doc := range c.Versions(requested, policy.TopicRole(g.Role), policy.TopicLabels(host), policy.TopicPools) {

@@ -8,7 +8,7 @@ import (
 // Phase is the stage of a grant's life. The waiting, active and expired ("lapsed") phases depend only on the time.
 type Phase string
 
-// The phases.
+// The phases of a grant. PhaseWaiting means that its window has not begun, and PhaseLapsed that it has expired.
 const (
 	PhaseWaiting  Phase = "waiting"
 	PhaseActive   Phase = "active"
@@ -42,8 +42,8 @@ func (g Grant) RaisesAlarm(doc *policy.Document) bool {
 	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
 }
 
-// IsUnapproved reports whether the grant was given without approval. Unlike the Alarm field, it is false for a
-// non-emergency grant that the stewards preapproved with an active assignment.
+// IsUnapproved reports whether the grant was given without any approval. It differs from the Alarm field in one case: a
+// holder on the role's Active list counts as approved by the stewards, unless the role is an emergency role.
 func (g Grant) IsUnapproved(doc *policy.Document) bool {
 	doc = doc.As(g.SignIn)
 	active := doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From) || doc.ActiveEverywhere(g.Person, g.Role, g.From)

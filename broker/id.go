@@ -42,7 +42,7 @@ func ParseStem(s string) (Stem, error) {
 	return Stem(s), nil
 }
 
-// ParseRequestID reads "r-" and a stem.
+// ParseRequestID parses a full request ID: "r-" followed by the 26 characters of a Stem.
 func ParseRequestID(s string) (RequestID, error) {
 	stem, err := cutID(s, requestPrefix)
 	if err != nil {
@@ -51,7 +51,7 @@ func ParseRequestID(s string) (RequestID, error) {
 	return stem.Request(), nil
 }
 
-// ParseGrantID reads "g-" and a stem.
+// ParseGrantID parses a full grant ID: "g-" followed by the 26 characters of a Stem.
 func ParseGrantID(s string) (GrantID, error) {
 	stem, err := cutID(s, grantPrefix)
 	if err != nil {

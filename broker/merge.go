@@ -7,9 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Merge returns the union of two grant proofs of the same request, with each signed payload once. If either proof is
-// marked as ended, so is the result, with the earlier end. Proofs of different requests are a conflict. Merge verifies
-// signatures only when one payload has two different sets of them, in order to keep the valid set.
+// Merge combines the signed messages of two grant proofs for the same request, without duplicates. If either proof is
+// marked as ended, so is the result, with the earlier end. Proofs for different requests give a Conflict error.
+//
+// Merge normally verifies no signatures. But if both proofs have the same message with different signatures, it keeps
+// the copy whose signatures are valid.
 func Merge(a, b Dossier) (Dossier, error) {
 	if a.Request.Hash() != b.Request.Hash() {
 		return Dossier{}, Refuse(Conflict, "dossiers-differ", a.Stem().Request(), b.Stem().Request())
@@ -35,8 +37,8 @@ func union[B statement.Body](a, b []statement.Proof) []statement.Proof {
 	return sum
 }
 
-// betterSigned returns a, or b when only b's signatures are valid, so that nobody can replace a good statement by one
-// with broken signatures.
+// betterSigned chooses between two copies of the same message. It returns the first copy, unless only the second has
+// valid signatures. A copy with broken signatures can therefore never replace a good one.
 func betterSigned[B statement.Body](a, b statement.Proof) statement.Proof {
 	if slices.EqualFunc(a.Signatures, b.Signatures, bytes.Equal) {
 		return a

@@ -7,9 +7,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkOwnAccount applies to a request whose key only an identity provider vouches for. Such a key must not log in to a
-// listed user's own account, which the stewards have tied to that user's listed keys. And if the role uses the
-// requester's own account, the requester must have one.
+// checkOwnAccount checks a request that was made with only an SSO login, that is, with a key that the policy does not
+// list. If the requester is a user in the policy, the role must not log them in to their personal account, because the
+// stewards have reserved that account for the user's listed keys. And if the role needs a personal account, the
+// requester must have one.
 func checkOwnAccount(doc *policy.Document, role policy.Role, req SignedRequest) error {
 	if !req.SignedIn.ProvidersWord() {
 		return nil

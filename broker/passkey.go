@@ -7,9 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkPasskey refuses a message that a passkey signed, unless the policy lists the passkey for that user and the
-// origin is exactly the policy's mobile approval server. Browsers would also let a subdomain or another port use the
-// passkey.
+// checkPasskey checks a message that was signed with a passkey. The policy must list the passkey for that user, and the
+// signature's web origin must be exactly the policy's mobile approval server. The browser's own check is not enough,
+// because it also lets a subdomain or another port use the passkey.
 func checkPasskey(doc *policy.Document, o statement.Opened) error {
 	h := o.Body.Header()
 	s := o.Signers[0]
@@ -22,9 +22,12 @@ func checkPasskey(doc *policy.Document, o statement.Opened) error {
 	return nil
 }
 
-// filled returns how many slots of the quorum the approvals fill at a given time, using no more passkeys than the role
-// allows. It need not try each choice of passkeys: a maximum matching of the other approvals to slots can grow by one
-// slot for each passkey, until it is as large as the maximum matching of all approvals.
+// filled returns how many of the quorum's required approvals are present at the given time, counting no more passkey
+// approvals than the role allows.
+//
+// It does not have to try every choice of passkeys. Assigning approvers to the quorum's slots is a bipartite matching.
+// Starting from the best matching without passkeys, each allowed passkey fills one more slot, up to the size of the
+// best matching with all approvals.
 func (t Tally) filled(at statement.Time) int {
 	all := policy.Filled(t.parts, t.approversAt(at), t.approvesPart(at))
 	byPasskey := func(a Approval) bool { return a.Passkey }

@@ -12,9 +12,12 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Announced is the next policy revision while it waits for its delay, so that stewards can object. If custodians signed
-// it, this client measures the delay itself. If stewards did, From is as the brokers report it: otherwise a user who
-// runs the client once a week could not verify anything for a whole delay after each revision.
+// Announced is a policy revision that is signed but not yet in effect. It waits for a delay, so that stewards can
+// object.
+//
+// If custodians signed it, this client counts the delay from when it first saw the revision. If stewards signed it, the
+// client takes the end of the delay from the brokers. Otherwise a user who runs the client once a week would start the
+// delay late, and could verify nothing until it ended.
 type Announced struct {
 	*policy.Announced
 	Proof   statement.Proof
@@ -22,11 +25,13 @@ type Announced struct {
 	InForce bool           // the brokers already use the revision
 }
 
-// Announced returns the revision that is still waiting for its delay on this client or the brokers, or nil.
+// Announced returns the next policy revision if its delay has not ended yet, either on this client or on the brokers.
+// Otherwise it returns nil.
 func (c *Client) Announced() *Announced { return c.announced }
 
-// sighting records when this client first saw a revision that custodians signed. The delay runs from then, by the local
-// clock, so compromised brokers or stolen keys cannot put the revision into effect before the stewards can warn users.
+// sighting records when this client first saw a revision that custodians signed. The revision's delay starts then, and
+// is measured with the local clock. An attacker with stolen keys or compromised brokers therefore cannot shorten the
+// delay, which gives the stewards time to warn users.
 type sighting struct {
 	Revision statement.Hash `json:"revision"`
 	Seen     statement.Time `json:"seen"`
@@ -66,8 +71,9 @@ func (c *Client) followAnnounced(early *policy.Announced, proof statement.Proof,
 	return c.chain.Adopt(proof)
 }
 
-// noteAnnounced remembers a revision that has a delay, and warns once if custodians signed it. It ignores a revision
-// that is not validly signed. brokersFrom is api.Policies.AnnouncedFrom.
+// noteAnnounced stores a delayed revision in c.announced, and warns the user once if custodians signed it. It ignores a
+// revision that is not validly signed. brokersFrom is when the brokers say that the revision takes effect, or zero if
+// unknown.
 func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom statement.Time) error {
 	if proof == nil {
 		return nil
@@ -93,7 +99,7 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom
 	}
 	c.announced = &Announced{Announced: next, Proof: *proof, From: seen.Add(next.Delay), InForce: inForce}
 	if inForce && c.announced.From <= c.Clock() {
-		return nil // the user was warned when the delay began, and the delay is now over
+		return nil // no new warning: the delay is over, and the user was warned when it began
 	}
 
 	when := fmt.Sprintf("It takes effect on this computer at %s, unless the stewards sign a different one", c.announced.From)
@@ -107,9 +113,9 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom
 	return nil
 }
 
-// refuseWhileBehind explains a verification error that is caused by a delayed revision. If the brokers already use a
-// revision that is still waiting on this client, other users' messages name a revision that is unknown here. In any
-// other case it returns nil.
+// refuseWhileBehind returns a clearer version of a verification error if the brokers already use a policy revision
+// whose delay is still running on this client. Other users' messages then refer to that revision, so the client cannot
+// verify them yet. In any other case it returns nil.
 func (c *Client) refuseWhileBehind(id string, err error) error {
 	a := c.announced
 	if a == nil || !a.InForce {

@@ -99,8 +99,8 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 	return e
 }
 
-// withLastCommands drops all but the most recent sudo commands. Brokers also send older commands if they are in the
-// same batch as a recent command.
+// withLastCommands removes the reports of all but the most recent sudo commands. The client has to trim the list
+// itself, because brokers send whole batches of reports, and a batch can also contain older commands.
 func withLastCommands(reports []EarlierReport) []EarlierReport {
 	var kept []EarlierReport
 	commands := 0
@@ -116,8 +116,8 @@ func withLastCommands(reports []EarlierReport) []EarlierReport {
 	return kept
 }
 
-// proveOutline verifies a grant proof, and overwrites the outline's fields with the verified values. The grant must
-// have the same user and role as the given request.
+// proveOutline verifies a grant proof. It then replaces the fields of o, the brokers' unverified summary of that grant,
+// with the verified values. The grant must have the same user and role as the request in the last argument.
 func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request) (none hostverify.Grant, err error) {
 	r, err := c.VerifyDossier(d)
 	switch {
@@ -150,8 +150,9 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 	return proved, nil
 }
 
-// isSignedUnder reports whether one of a grant's hosts signed a report. For a host that this client does not know, it
-// uses the enrolment that the brokers sent, unless they could have forged it.
+// isSignedUnder reports whether a report was signed by one of the grant's hosts. If this client does not know the host,
+// the host's key comes from the enrolment that the brokers sent. The result is false if the brokers could have forged
+// that enrolment.
 func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, report, enrolment statement.Proof) bool {
 	store := c.openHosts()
 	defer store.Close()

@@ -26,12 +26,12 @@ func openEnrolment(proof statement.Proof) openedEnrolment {
 	return openedEnrolment{proof: proof, claim: claim, err: err, policy: token.Policy}
 }
 
-// openedEnrolments caches the results of openEnrolment. One command reads the hosts several times, and there may be far
-// more of them than fit in the cache of package statement.
+// openedEnrolments caches the results of openEnrolment, because one command reads the same hosts several times. Package
+// statement has a cache of its own, but that is far too small for a large fleet.
 type openedEnrolments struct {
 	mu      sync.Mutex // guards the other fields; held while the open method runs
 	byHash  map[statement.Hash]openedEnrolment
-	longest int // length of the longest list so far; the cache holds at most three times as many entries
+	longest int // the most proofs passed to one call of open; the cache is limited to three times that number
 }
 
 // open calls openEnrolment for each proof in parallel. The result is sorted by the tokens' policy revisions, so that

@@ -12,12 +12,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Hosts returns the enrolled hosts that verify, by name, and remembers them for KnownHosts. In a large fleet, use
-// FindHosts.
+// Hosts fetches and verifies all enrolled hosts, and saves them for KnownHosts. Hosts that fail verification are left
+// out. In a large fleet, use FindHosts.
 //
-// A host that was seen before keeps its identity, with the newest keys that it reported, until an operator signs its
-// removal or a newer token for its name. So an old token, or a broker that hides what it showed before, cannot redirect
-// ssh to another machine. formeroperators.go has the rules for a former operator's hosts.
+// Once the client has seen a host, the name stays bound to that machine and to its newest SSH host keys. Only an
+// operator can change the machine, by signing a removal or a newer enrolment token for the name. A broker therefore
+// cannot redirect ssh to another machine by showing an old token or by hiding something. See formeroperators.go for
+// hosts whose operator has left.
 func (c *Client) Hosts(ctx context.Context) (map[statement.HostName]Host, error) {
 	found, err := c.FindHosts(ctx, api.HostFilter{})
 	return found.Hosts, err
@@ -33,11 +34,12 @@ type FoundHosts struct {
 	Enrolled int       // how many hosts there are in all
 }
 
-// FindHosts is Hosts for the hosts that match a filter, and costs the same in a fleet of any size. As with Hosts, a
-// broker can hide a host, but cannot invent or change one.
+// FindHosts is like Hosts, but returns only the hosts that match a filter. Its cost does not grow with the size of the
+// fleet. As with Hosts, a broker can hide a host, but cannot invent or change one.
 //
-// It also keeps KnownHosts up to date: it fetches the known hosts that were removed or have new keys, and new hosts if
-// the whole list was ever fetched. If a host refers to a newer policy revision, it calls Update.
+// As a side effect, it updates the saved hosts (see KnownHosts) with removals and new SSH host keys. If this client has
+// ever fetched the full host list, it also saves newly enrolled hosts. If a host refers to a newer policy revision, it
+// calls Update.
 func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHosts, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
@@ -50,15 +52,16 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	search := api.HostSearch{Filter: filter, Since: saved.Progress.Position.Index, Added: saved.Listed > 0}
 	needsAll := filter.SelectsAll() || (saved.KnewFleet && saved.Listed == 0) || c.hasNewUnpinnedKey(saved)
 	if needsAll {
-		search = api.HostSearch{Filter: api.HostsNamed()} // this search only fetches the log position
+		// The full list is fetched below. This empty search only gets the current position in the audit log.
+		search = api.HostSearch{Filter: api.HostsNamed()}
 	}
 
 	answer, err := brokers.SearchHosts(ctx, search)
 	progress := hoststore.Progress{Revision: c.chain.Ref().Revision, Position: answer.Position, Version: answer.Version,
 		IsLarge: answer.Enrolled > api.SmallFleet}
 	if !answer.Version.IsZero() {
-		// The list's version already reveals every host change, so drop the index to avoid a save after each unrelated
-		// event.
+		// answer.Version is a hash of the host list, so it is enough to detect changes. Do not save the audit log index
+		// as well: it grows with every event, and would cause a write even if no host changed.
 		progress.Position.Index = 0
 	}
 
@@ -77,8 +80,8 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 		shown.Hosts, err = brokers.Hosts(ctx)
 		answer = api.HostMatches{Enrolled: len(shown.Hosts.Hosts)}
 		if !progress.Version.IsZero() {
-			// Compute the version locally. A false version from one broker would otherwise still mislead the client
-			// later.
+			// Save the hash of the list that actually arrived, not the hash that the broker claimed. A false hash from
+			// one broker would otherwise keep misleading the client in later searches.
 			shown.progress.Version = shown.Version()
 		}
 	}
@@ -90,8 +93,9 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	return FoundHosts{matching(filter, verified), shown.Hosts, answer.Omitted, answer.Enrolled}, err
 }
 
-// mayHaveMissedChanges reports whether the saved position is unreliable: there is none, the brokers were restored, or a
-// broker's key has left the policy. That broker may have been compromised, and have left changes out.
+// mayHaveMissedChanges reports whether the client may have missed host changes before the audit log position that it
+// saved. That is possible if no position was saved, or if the brokers were restored from a backup. It is also possible
+// if a broker's key has left the policy, because that broker may have been compromised and have hidden changes.
 func (c *Client) mayHaveMissedChanges(saved hoststore.Progress, answer api.HostMatches) bool {
 	then, isKnown := c.chain.At(saved.Revision)
 	if !isKnown || saved.Position.Epoch != answer.Position.Epoch {
@@ -114,7 +118,7 @@ func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, misse
 
 	stale := hoststore.Rejected.All(store)
 	if len(stale) > api.SmallFleet && saved.Progress.Revision == doc.Revision {
-		clear(stale) // there are too many rejected hosts to fetch them again in every command
+		clear(stale) // Do not retry the hosts that failed verification. There are too many to fetch again in every command.
 	}
 	for _, name := range answer.Changed {
 		if saved.Listed > 0 || hasSeen(store, string(name)) {
@@ -127,8 +131,9 @@ func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, misse
 		}
 	}
 
-	// If a search by label omits a known pool host, the host has probably left. But the broker may be on another policy
-	// revision, so look the host up by name before forgetting it.
+	// Mark the saved pool hosts that this search by label should have returned, so that the missing ones are looked up
+	// by name. They have probably left their pool. But they cannot be forgotten yet, because the broker may have
+	// matched the labels under a different policy revision.
 	if len(filter.Labels) > 0 && filter.Limit == 0 && filter.Names == nil {
 		matches := filter.Matcher()
 		for _, pool := range doc.Pools {

@@ -39,7 +39,8 @@ func (c *Client) isForked() bool {
 	return err != nil || doc.Revision >= c.chain.Ref().Revision
 }
 
-// undisputed returns the newest revision that brokers on either side of a fork know.
+// undisputed returns the newest policy revision, unless two different revisions with its number were signed (a fork).
+// In that case it returns the previous revision, which every broker knows.
 func (c *Client) undisputed() statement.PolicyRef {
 	if newest := c.chain.Ref().Revision; newest > 1 && c.isForked() {
 		return c.chain.Until(newest - 1).Ref()

@@ -17,18 +17,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Host tokens and removals that a former operator signed stay valid if the stewards have pinned them (policy.Pin).
-// Without pins, the client accepts only those in the first full host list that it fetches after the operator left.
-// Honest brokers accept nothing more from that key, so anything that appears later is forged. Even in that first list,
-// such a host cannot replace a known host or take its name or address, and cannot introduce a new DNS domain to a
-// client that already knew hosts.
+// This file decides whether to trust hosts whose enrolment token or removal was signed by an operator who has since
+// left. Stewards can list the hashes of that operator's genuine messages in the policy. These hashes are called pins
+// (policy.Pin), and pinned messages stay valid.
+//
+// If there are no pins, the client accepts only the messages in the first full host list that it fetches after the
+// operator left. Honest brokers accept nothing more from that key, so any message that appears later is forged.
+//
+// Even a host in that first list is restricted. It cannot replace a known host, or take a known host's name or address.
+// If the client already knew hosts, it must also be in one of their DNS domains.
 
 // maxTokenAhead is how far in the future a host token may be dated, allowing for clock skew on both brokers and
 // clients.
 const maxTokenAhead = 5 * broker.MaxAhead
 
-// hasNewUnpinnedKey reports whether an operator has left without pins since the full host list was last fetched, in
-// which case it must be fetched again.
+// hasNewUnpinnedKey reports whether the full host list must be fetched again. That is the case if an operator has left
+// since the last fetch, and the stewards have not confirmed that operator's hosts in the policy (see policy.Pin).
 func (c *Client) hasNewUnpinnedKey(saved hoststore.State) bool {
 	listed := max(saved.Listed, saved.Progress.Revision) // the last search already checked all revisions up to saved.Progress.Revision
 	if len(c.chain.Spans(listed, policy.TopicAdmins, policy.TopicPins)) < 2 {
@@ -67,8 +71,8 @@ func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator,
 var errNotPinned = fmt.Errorf("%w; if it is genuine, ask an operator to remove the host, and to enrol it again if it "+
 	"is still needed", hostverify.ErrNotPinned)
 
-// checkNewStatement refuses a newly seen enrolment or removal if an operator's key may have signed it after the
-// operator left.
+// checkNewStatement checks a host enrolment or removal that this client sees for the first time. It refuses the message
+// if it could have been signed after the signer stopped being an operator.
 func (m *hostMerge) checkNewStatement(w signedByOperator) error {
 	listed := m.chain.Ref().Revision
 	if m.shown.isWhole { // a former operator's hosts are accepted only from a full host list
@@ -122,10 +126,15 @@ func (m *hostMerge) checkNewHost(h Host, limits unpinnedLimits) error {
 	return nil
 }
 
-// unpinnedLimits says which names and addresses a new host without a pin may have.
+// unpinnedLimits restricts the names and addresses of a new host whose token was signed by a former operator, and which
+// the stewards have not confirmed (see policy.Pin).
 type unpinnedLimits struct {
-	names   map[string]bool // names already in use; the value is false if only "[name]:port" is taken
-	domains map[string]bool // the allowed DNS domains; nil allows all, for a client that knew no hosts
+	// Names and addresses that other hosts use. A false value means that the name is in use only together with a port,
+	// as in "[name]:2222".
+	names map[string]bool
+	// The DNS domains that the new host may be in. If the client knew no hosts, the map is nil and any domain is
+	// allowed.
+	domains map[string]bool
 }
 
 func limitsBy(known hostsByName, knewHosts bool) unpinnedLimits {
@@ -152,9 +161,11 @@ func domainOf(name string) string {
 	return domain
 }
 
-// Pins returns pins for the enrolments and removals that each former operator's key has signed, as listed by the
-// brokers. It fails if this client distrusts one of those hosts, because neither choice is safe: a pin makes every
-// client trust the host, and a missing pin makes every client drop it.
+// Pins takes the keys of former operators, and returns the hashes ("pins") of the host enrolments and removals that
+// each key has signed, according to the brokers. Stewards put the pins in the policy to keep those messages valid.
+//
+// It fails if this client distrusts one of the hosts, because neither choice is safe. With a pin, every client would
+// trust that host. Without one, every client would drop it.
 func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
 	found, err := c.FindHosts(ctx, api.HostFilter{})
 	if err != nil {

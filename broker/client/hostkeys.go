@@ -9,23 +9,26 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Hosts do not prove that they hold the SSH host keys that they claim, and a pool host also chooses its own address. By
-// claiming another host's key and address, it could make ssh connect to that host under the pool host's name. So when
-// two hosts claim a key, only the earlier claim is accepted. If the order is uncertain, no pool host keeps the key.
+// This file keeps a host from claiming another host's SSH host key. Hosts do not have to prove that they hold the keys
+// that they report, and a pool host also chooses its own address. So a pool host web-1 could report the key and address
+// of db1, and "ssh web-1" would then connect to db1.
 //
-// Two pool hosts may share a key if they share no address, because an image may contain a host key by mistake.
+// When two hosts claim the same key, only the earlier claim is accepted. If the order is uncertain, no pool host keeps
+// the key. As an exception, two pool hosts with no address in common may share a key, because their image may contain a
+// host key by mistake.
 
 // keyClaims records which hosts claim which SSH host keys.
 type keyClaims struct {
 	known, before hostsByName
 	byKey         map[statement.Key][]statement.HostName
-	// enrolled is when each host first enrolled, according to the broker. Relying on that adds no risk, because a lying
-	// broker could simply hide the rival host.
+	// enrolled is when each host first enrolled, according to the broker. It helps to decide which host claimed a key
+	// first. A broker gains nothing by lying about it, because the broker could simply hide the other host.
 	enrolled map[statement.HostName]statement.Time
 }
 
-// ignoreCopiedKeys resolves conflicting claims to SSH host keys. If an operator-enrolled host reports a pool host's
-// key, the report is ignored. A pool host that may have copied a key is forgotten.
+// ignoreCopiedKeys handles hosts that claim another host's SSH host key. If a host that an operator enrolled reports
+// the key of a pool host, it keeps its previous keys. If a pool host may have copied a key, it is removed from the
+// known hosts.
 func (m *hostMerge) ignoreCopiedKeys() {
 	known := m.known
 	claims := keyClaims{known, m.before, map[statement.Key][]statement.HostName{}, map[statement.HostName]statement.Time{}}
@@ -100,8 +103,8 @@ func (k keyClaims) rivalOf(h Host) statement.HostName {
 	return ""
 }
 
-// wasFirst reports whether the pool host h claimed a key before the other host did. Only h's enrolment can date its
-// claim, not its later reports, because brokers accept backdated reports.
+// wasFirst reports whether the pool host h claimed a key before the other host did. When it compares times, the key
+// must be in h's enrolment. The date of a later report from h proves nothing, because brokers accept backdated reports.
 func (k keyClaims) wasFirst(h, other Host, key statement.Key) bool {
 	isReported := !slices.Contains(other.Enrolment.HostKeys, key)
 	if other.Token.Pool == "" && (!isReported || shareAddress(h, other)) {
@@ -110,7 +113,9 @@ func (k keyClaims) wasFirst(h, other Host, key statement.Key) bool {
 	if isKnown := k.wasKnown(h, key); isKnown != k.wasKnown(other, key) {
 		return isKnown
 	}
-	if other.Token.Pool == "" && slices.Contains(ipsOf(other), netip.Addr{}) { // the other host's DNS name may resolve to h's address
+	// The zero address stands for a DNS name. That name may resolve to h's address, so assume that the two hosts share
+	// an address.
+	if other.Token.Pool == "" && slices.Contains(ipsOf(other), netip.Addr{}) {
 		return false
 	}
 

@@ -60,7 +60,8 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 		return statement.Report{}, hostverify.ErrOtherKind
 	}
 
-	// Brokers refuse messages created in the future, so this cap keeps a host from reporting a future time.
+	// Keep the host from reporting a time in the future. report.Created is a safe upper bound, because brokers refuse a
+	// message whose creation time is in the future.
 	report.At = min(report.At, report.Created)
 	return report, nil
 }

@@ -30,7 +30,9 @@ const (
 	keysLife                      = statement.Day // keys of this age are no longer trusted
 	fetchPause  statement.Seconds = 60            // how long to wait after a failed fetch
 
-	maxFetches   = 4               // fetches per URL within fetchPause, however many unknown keys the brokers show
+	// maxFetches limits how often one URL is fetched within fetchPause. A token with an unknown key triggers a fetch,
+	// and brokers could send any number of such tokens.
+	maxFetches   = 4
 	maxKeyFiles  = 256             // above this many files, keys are saved only for the user's own grants
 	refreshLimit = 2 * time.Second // timeout for a refresh while the cached keys still work
 )

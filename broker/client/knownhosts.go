@@ -85,8 +85,9 @@ func HostsSeenAt(dir string) time.Time {
 	return store.State().ChangedAt
 }
 
-// loadHosts returns the saved hosts that the current policy still accepts. It reads no earlier revision, except for a
-// host that an earlier release saved.
+// loadHosts returns the saved hosts that the current policy still accepts. Each host's token was checked against its
+// own policy revision before the host was saved, so that check is skipped here. It is repeated only for hosts that an
+// older release saved.
 func (c *Client) loadHosts(saved savedHosts) hostsByName {
 	records := slices.Collect(maps.Values(saved))
 	var proofs []statement.Proof

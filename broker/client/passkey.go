@@ -16,8 +16,8 @@ import (
 // Only a browser can use a passkey, so a message is signed in two steps: the client creates a Draft, and the browser
 // returns a Tap.
 
-// Draft is a message waiting to be signed by a passkey. Brokers accept a decision or an end for 60 seconds after it was
-// drafted.
+// Draft is a message waiting to be signed by a passkey. A draft from DraftDecision or DraftEnd must be signed and
+// submitted within 60 seconds, or brokers refuse it as too old.
 type Draft struct {
 	Kind    statement.Kind
 	Payload []byte

@@ -55,8 +55,8 @@ type origin int
 
 const (
 	fromBrokers origin = iota // the brokers use the revision; this client adopts it once its delay is over
-	fromFile                  // the revision is in a file that is being published; the brokers will announce it first
-	fromPerson                // a user handed out the revision, and vouches that it is in effect
+	fromFile                  // the user is publishing the revision from a file, so its delay has yet to run
+	fromPerson                // a trusted user supplied the revision and says that it is in effect, so any delay is skipped
 )
 
 // Adopt applies and saves policy revisions without waiting for their delays. They must come from a trusted user, who
@@ -172,9 +172,12 @@ func (c *Client) refusal(proof statement.Proof, err error) error {
 		return foreignPolicy(err)
 	}
 
-	// The user joined with a revision that had not taken effect yet, or with the stewards' revision after the
-	// custodians' had taken effect. The client must not switch automatically, because the stewards' lost keys may have
-	// been stolen.
+	// The client's newest revision and the received revision have the same number, and both are validly signed. This
+	// happens if the user joined with a revision that had not taken effect yet. It also happens if they joined with a
+	// stewards' revision after a rival revision from the custodians had taken effect.
+	//
+	// Let the user choose instead of switching automatically. Custodians sign when the stewards have lost their keys,
+	// and a thief may now have those keys.
 	who := "the stewards and the custodians each signed a revision"
 	if c.chain.Until(newest-1).Current().Stewards.Delay != 0 {
 		who = "a waiting revision was stopped or replaced, so there are two versions of revision"

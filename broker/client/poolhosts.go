@@ -9,19 +9,21 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// No operator signs for a pool host, and anyone who can enrol in the pool chooses the host's address. So a pool host is
-// looked up only by its name, cannot take another host's name, and has the labels that the current policy gives its
-// pool.
+// This file handles pool hosts, which are trusted less than other hosts: no operator signs their tokens, and anyone who
+// can enrol in the pool can choose a host's address. So ssh looks up a pool host only by its name, never by its
+// address. A pool host cannot take another host's name, and its labels come from the pool's entry in the current
+// policy.
 //
-// The identity provider's signature is verified only once, before a host is saved, because ssh must be able to use the
-// saved hosts offline, and after the provider has rotated its keys.
+// If a pool host enrolled with an identity provider's token, the signature on that token is verified only once, before
+// the host is saved. ssh must be able to use the saved hosts offline, and after the provider has rotated its keys.
 
 // hasPoolToken reports whether h is a pool host that enrolled with the given token.
 func (h Host) hasPoolToken(token statement.Proof) bool {
 	return h.Token.Pool != "" && h.Enrolment.Token.Hash() == token.Hash()
 }
 
-// chainForNewHosts fetches the providers' keys for the pools' tokens that this client has not verified before.
+// chainForNewHosts returns the policy chain, with the identity provider keys that are needed to verify pool hosts. It
+// fetches keys only for enrolment tokens that this client has not verified before.
 func (m *hostMerge) chainForNewHosts(ctx context.Context) (policy.Chain, error) {
 	var signIns []statement.SignIn
 	for _, o := range m.opened {
@@ -92,8 +94,8 @@ func (m *hostMerge) addPoolHosts(hosts []shownHost) {
 	}
 }
 
-// forgetDropped forgets the pool hosts that were removed, or that brokers no longer list. This is safe without proof,
-// because the only effect is that ssh refuses the name.
+// forgetDropped deletes the pool hosts that were removed, or that brokers no longer list, from the known hosts. The
+// brokers need not prove that a host has left, because a lie would only make ssh refuse to connect to that host.
 func (m *hostMerge) forgetDropped() {
 	for name, host := range m.known {
 		isGone := host.removal != nil || (m.covers(name) && !m.listed[name])
@@ -102,8 +104,9 @@ func (m *hostMerge) forgetDropped() {
 		}
 		delete(m.known, name)
 		if !m.shown.isWhole {
-			// Cap the time, because another command may have saved a host that enrolled after the broker sent this
-			// answer.
+			// Remember that the host has left, so that enrolments up to this time are refused. Keep the time a few
+			// minutes in the past. A very recent host may not have left at all: it may have enrolled after the broker
+			// sent this answer, and have been saved by another command.
 			hoststore.LeftPool.Put(m.store, name, min(host.Enrolment.Created, m.client.Clock().Add(-maxTokenAhead)))
 		}
 	}

@@ -100,14 +100,17 @@ func (c *Client) Propose(ctx context.Context, proof statement.Proof) error {
 	return c.Update(ctx)
 }
 
-// Decline rejects a waiting proposal, which any steward may do. Its signatures stay valid: see SignedRevisions.
+// Decline rejects a proposed revision, which any steward may do. It does not invalidate the signatures that the
+// revision already has; see SignedRevisions.
 func (c *Client) Decline(ctx context.Context, p *Proposal, reason string) error {
 	head, err := c.Head(statement.KindDecision, FilingLife)
 	if err != nil {
 		return err
 	}
 	_, err = c.Submit(ctx, statement.Decision{Head: head, Request: p.Proof.Hash(), Verdict: statement.Deny, Reason: reason})
-	if broker.KindOf(err) == broker.Missing { // with no such proposal, the brokers looked for a request to deny
+	// Brokers treat a denial that matches no proposal as the denial of an access request, and report that request as
+	// missing.
+	if broker.KindOf(err) == broker.Missing {
 		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "revision %d is no longer waiting for signatures", p.Next.Revision)
 	}
 	return err
@@ -119,9 +122,9 @@ const signedFile = "signed"
 // maxSigned is how many revisions signedFile lists.
 const maxSigned = 64
 
-// SignedRevisions returns the policy revisions that NoteSigned recorded, oldest first. It is used to warn a steward who
-// is about to sign a second revision with the same number. The list is kept locally, because a signature cannot be
-// taken back, and a lying broker could show each steward a different proposal.
+// SignedRevisions returns the policy revisions that this account has signed (see NoteSigned), oldest first. It is used
+// to warn a steward who is about to sign a second revision with the same number, because the first signature cannot be
+// taken back. The list is kept locally, because a compromised broker could show each steward a different proposal.
 func (c *Client) SignedRevisions() ([]statement.PolicyRef, error) {
 	path := filepath.Join(c.config.Dir, signedFile)
 	var signed []statement.PolicyRef

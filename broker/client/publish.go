@@ -38,8 +38,8 @@ func (c *Client) PublishPolicy(ctx context.Context,
 
 		proof := chain.Proof(revision)
 		hash := proof.Hash()
-		// Prefer the caller's copy. The client's copy of the same revision may have fewer signatures, and therefore a
-		// delay.
+		// If the caller passed this revision, publish the caller's copy. The copy in the client's chain may have fewer
+		// signatures, and may lack those that let the revision skip its delay.
 		if i := slices.IndexFunc(proofs, func(p statement.Proof) bool { return p.Hash() == hash }); i >= 0 {
 			proof = proofs[i]
 		}
@@ -50,7 +50,9 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	}
 
 	err = c.follow(proofs, fromFile)
-	c.announced = cmp.Or(c.announced, waiting) // report the wait even if the user has already joined with this revision
+	// Report that the revision is waiting at the brokers, even if this client already uses it because the user joined
+	// with it.
+	c.announced = cmp.Or(c.announced, waiting)
 	return chain.Ref(), filed, err
 }
 
@@ -107,9 +109,11 @@ func (c *Client) publishedPart(ctx context.Context, chain policy.Chain) (uint64,
 	return 1, nil
 }
 
-// CheckNotTaken returns an error if the brokers have already published a successor to the given chain, and that
-// revision does not have the given hash. Call it before signing, because the client's own chain may be behind: it omits
-// a revision whose delay is still running, or that the client cannot read.
+// CheckNotTaken returns an error if the number of the next revision is already taken: the brokers have published a
+// revision after the given chain, and its hash differs from the given hash.
+//
+// Call it before signing a revision, because the client's own chain can be behind the brokers'. That happens while a
+// revision's delay is still running on this client, or if the client cannot read the revision.
 func (c *Client) CheckNotTaken(ctx context.Context, before policy.Chain, next statement.Hash) error {
 	theirs, err := c.published(ctx, before.Ref().Revision+1)
 	if theirs == nil || theirs.Hash() == next {
@@ -148,8 +152,9 @@ func extended(chain policy.Chain, proofs []statement.Proof) (policy.Chain, error
 	return chain, nil
 }
 
-// Overtaken returns the error for a revision whose number was taken by another. It advises deleting the file, because a
-// compromised broker could show the fully signed revision to hosts as evidence of a fork.
+// Overtaken returns the error for a revision that cannot be published because another revision with the same number was
+// published first. The error tells the user to delete the signed file. A compromised broker that got hold of it could
+// show hosts both revisions, and hosts stop granting access when they see such a fork.
 func Overtaken(revision uint64) error {
 	return broker.Refusef(broker.Conflict,
 		"delete the file, add the changes that pim-ssh policy log shows to policy.yaml, and sign it again",

@@ -12,15 +12,16 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// The client keeps the removals that it has verified. Brokers forget a removal after a month, but a pool's host can sign
-// new enrolments indefinitely.
+// The client saves the host removals that it has verified. It cannot rely on the brokers for them: brokers forget a
+// removal after a month, while a removed pool host can keep signing new enrolments indefinitely.
 //
-// Any number of pool hosts can be removed, so their oldest removals are pruned. A machine always gets its token before
-// it is removed, so one rule can stand in for all pruned removals: an unknown pool host needs a token that is newer
-// than the last of them.
+// There can be any number of removed pool hosts, so the client deletes ("prunes") their oldest removals. To keep those
+// machines out, it then refuses any unknown pool host whose token is not newer than the last pruned removal. This works
+// because a machine always got its token before it was removed.
 
-// A removal is pruned only when both the count and the age limit are exceeded, because pruning also locks out a genuine
-// host that returns to its pool with an equally old token.
+// The removal of a pool host is deleted from the store only if both of these limits, on count and on age, are exceeded.
+// Deleting has a cost: the client then refuses all tokens from before that removal, even that of a genuine host which
+// returns to its pool.
 const (
 	keptPoolRemovals = 2000
 	poolRemovalKept  = 30 * statement.Day
@@ -99,8 +100,8 @@ func (m *hostMerge) pruneRemovals() {
 	}
 }
 
-// issuedAt returns when a host got its token. It also considers the time in the identity provider's token, because a
-// pool host can sign its own token again with a later date.
+// issuedAt returns when a host got its enrolment token. A pool host signs its own token, and could sign it again with a
+// later date. So if the token contains an ID token from an identity provider, the earlier of the two dates is used.
 func issuedAt(doc *policy.Document, host hostverify.Host) statement.Time {
 	token := host.Token().Body()
 	if signIn, _ := claims.ReadSignIn(doc, token.Head, host.Token().Signer()); signIn != nil {
@@ -109,15 +110,16 @@ func issuedAt(doc *policy.Document, host hostverify.Host) statement.Time {
 	return token.Created
 }
 
-// mayHavePruned reports whether a host's token is so old that its removal may be among the pruned ones.
+// mayHavePruned reports whether a pool host may have been removed although the client has no saved removal for it. That
+// is possible if the host's token is older than a removal that pruneRemovals has deleted.
 func mayHavePruned(state hoststore.State, doc *policy.Document, host hostverify.Host) bool {
 	_, isPooled := doc.PoolOf(string(host.Name()))
 	return state.PrunedUntil != 0 && (isPooled || host.Token().Body().Pool != "") &&
 		issuedAt(doc, host) <= state.PrunedUntil.Add(maxTokenAhead)
 }
 
-// mayHaveRemovedToken reports whether a host might be reusing the token of a removed machine. Such a machine could sign
-// its token again for a new identity.
+// mayHaveRemovedToken reports whether a new host could be a removed machine in disguise. A removed pool host could sign
+// its old token again and enrol with a new identity key, so the check looks at when the token was issued.
 func (m *hostMerge) mayHaveRemovedToken(host hostverify.Host) bool {
 	doc := m.chain.Current()
 	last := hoststore.RemovedTokens.Get(m.store, host.Name())

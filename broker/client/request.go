@@ -17,8 +17,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Request is a signed request, verified against the pinned policy chain. Only Expires can differ from what was signed:
-// it is moved to the end of the requested window if brokers expire the request then.
+// Request is a signed request that was verified against this client's policy history. The embedded fields are exactly
+// as the requester signed them, with one exception. If brokers will expire a scheduled request at the end of its
+// window, Expires is set to that time.
 type Request struct {
 	statement.Request
 	Dossier   broker.Dossier   // the signed messages
@@ -171,9 +172,11 @@ func (r Request) FirstSignInToEnd() *policy.SignIn {
 	return first
 }
 
-// prove computes the grant as a host does, and returns the policy that it used. It ignores Ended, which can only remove
-// access. If the current policy refuses a grant that has already ended, package hostverify proves it under an earlier
-// revision.
+// prove computes r.Grant from the signed messages, as a host would, and returns the policy that it used. That is
+// normally the current policy. But a grant that is over may be valid only under an earlier revision, which is then used
+// instead.
+//
+// Dossier.Ended is left out of the check and copied to the grant unverified, because it can only take access away.
 func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 	open := r.Dossier
 	open.Ended = nil
@@ -367,12 +370,14 @@ func (r Request) OutlivedSignIn(now statement.Time) *policy.SignIn {
 	return nil
 }
 
-// missedWindow reports whether brokers ended a scheduled request after the window that it asked for.
+// missedWindow reports whether brokers ended a scheduled request because its whole window passed before it was
+// approved.
 func (r Request) missedWindow() bool {
 	return r.Dossier.Ended != nil && r.Dossier.Ended.At > r.Expires && r.Expires == r.At.Add(r.Duration)
 }
 
-// Orphaned reports whether the grant that this request was to extend was ended before the request was granted.
+// Orphaned reports whether this request is an extension that was cancelled while pending, because the grant that it
+// would have extended was ended early.
 func (r Request) Orphaned() bool {
 	return r.Grant == nil && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke && r.Extends != ""
 }

@@ -13,17 +13,20 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// chainFile, in Config.Dir, is a signed policy file. Without it the user has not joined. Older releases read and write
-// only this file. It is no longer rewritten once the history is long (Chain.IsLong), and those releases then fetch the
-// rest from the brokers.
+// chainFile, in Config.Dir, is the signed policy file. If it is missing, the user has not joined a deployment. The
+// client stops updating it once the policy history is long (Chain.IsLong). Older releases know only this file, so they
+// then fetch the later revisions from the brokers.
 const chainFile = "chain"
 
 // Each of the verifiedFiles holds the whole verified history, with the size and time of chainFile. There are two files,
 // so that damage to one never takes the client back to an older revision.
 var verifiedFiles = []string{"chain.verified", "chain.verified.copy"}
 
-// outdatedFile marks that chainFile lacks revisions, and so cannot stand in for lost verifiedFiles. It is written after
-// verifiedFiles and read before them, so that a failed or concurrent save does not look like a loss.
+// outdatedFile exists if chainFile lacks the newest revisions. The client must then not fall back to chainFile if the
+// verifiedFiles are lost.
+//
+// The marker is written after the verifiedFiles and read before them. Otherwise a reader could find only the marker,
+// during a save or after a failed one, and conclude that the verifiedFiles were lost.
 const outdatedFile = "chain.outdated"
 
 // chainStamp returns a line with the size and modification time of chainFile, to detect changes to it.
@@ -53,7 +56,9 @@ func readSaved(dir string) (saved, error) {
 	}
 
 	outdated, errOutdated := os.ReadFile(filepath.Join(dir, outdatedFile))
-	wasSaved := len(outdated) > 0 // 0.5.0 wrote an empty marker, even if it could not save verifiedFiles
+	// Only a non-empty outdatedFile proves that the verifiedFiles were saved. Release 0.5.0 wrote an empty one even if
+	// saving had failed.
+	wasSaved := len(outdated) > 0
 	var verified policy.Chain
 	for i, name := range verifiedFiles {
 		data, _ := os.ReadFile(filepath.Join(dir, name)) // an unreadable file fails in policy.Load below

@@ -36,8 +36,9 @@ const signInSessionSuffix = "-sign-in"
 // sessionMargin is how many seconds before its expiry a read session is replaced.
 const sessionMargin = 5
 
-// Reader returns the signer for the user's reads. It uses a session key if the user reads with an SSO token, or if
-// their own key may need a touch, passphrase or confirmation for each signature. Otherwise it uses their own key.
+// Reader returns the signer for the user's read-only API calls. Normally it signs with the user's own key. It signs
+// with a temporary session key instead if the calls carry an SSO token, or if the user's key may need a touch,
+// passphrase or confirmation for each signature.
 func (c *Client) Reader(ctx context.Context) (*api.Reader, error) {
 	reader, _, err := c.reader(ctx)
 	return reader, err
@@ -98,8 +99,9 @@ func (c *Client) readerWith(signer ssh.Signer) *api.Reader {
 	}
 }
 
-// brokersAccept tests whether the brokers accept the SSO session of a user who could also read without it. A problem at
-// the identity provider must never lock out a key that the policy lists.
+// brokersAccept makes a test call to find out whether the brokers accept the user's SSO session. It is for users who
+// also have a key in the policy, and can fall back to that key alone. A problem at the identity provider must never
+// lock such a user out.
 func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 	brokers, err := c.brokers()
 	if err == nil {
@@ -112,9 +114,9 @@ func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 	return true
 }
 
-// session returns a session key for reads. If the saves argument is true, it reuses the key in the session file while
-// that key is valid, and otherwise saves a new key there. If the file cannot be written, each command signs its own
-// session.
+// session returns a temporary key for signing read-only API calls. If the saves argument is true, the key is cached in
+// Config.SessionFile, so that later commands reuse it until it expires. If that file cannot be written, each command
+// creates a new key.
 func (c *Client) session(ctx context.Context, head statement.Head, own statement.Key, saves bool) (sessionKey, error) {
 	if !saves {
 		return c.newSession(ctx, head)
@@ -161,8 +163,8 @@ func (c *Client) sessionEnd(head statement.Head) statement.Time {
 
 var errStaleSession = errors.New("the saved session has expired or belongs to another user")
 
-// readSession loads a saved session. The session must have the same user, deployment and SSO token as head, and must
-// stay valid for another minute, or for as long as a new session would.
+// readSession loads a saved session key, which must have the same user, deployment and SSO token as head. It refuses a
+// key that expires within a minute, unless a new key would last no longer because the SSO session is about to end.
 func (c *Client) readSession(path string, head statement.Head, own statement.Key) (sessionKey, error) {
 	var kept sessionKey
 	if err := readJSON(path, &kept); err != nil {
@@ -183,8 +185,9 @@ func (c *Client) readSession(path string, head statement.Head, own statement.Key
 		return sessionKey{}, errStaleSession
 	}
 
-	// Require the current key, since the user may have switched because the earlier key is blocked. Any security key
-	// matches, because it is not yet known which one would sign.
+	// The session must have been signed by the key that the user is using now, because they may have switched keys
+	// after the old one was blocked. All security keys count as the same here, because the client does not know yet
+	// which of them would sign.
 	signer := opened.Signers[0].Key
 	isOwn := signer == own || (signer.SecurityKey() && own.SecurityKey())
 	isDisputed := c.chain.Until(head.Policy.Revision).Place(session.Policy) != policy.Known

@@ -6,8 +6,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SignAsReader signs a document outside the protocol, such as an evidence manifest, with the key or SSO session that
-// the user reads the audit log with. encode builds the document's bytes from its head.
+// SignAsReader signs a document that is not a protocol message, such as an evidence manifest. It uses the same key or
+// SSO session with which the user reads the audit log. The encode callback receives the header, and returns the bytes
+// to sign.
 func (c *Client) SignAsReader(ctx context.Context, kind statement.Kind,
 	encode func(statement.Head) ([]byte, error)) (statement.Proof, error) {
 	head, err := c.Head(statement.KindSession, FilingLife)

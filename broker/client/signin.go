@@ -59,7 +59,8 @@ func (c *Client) UseSignIn(ctx context.Context, s SignIn) (*policy.SignIn, error
 	return says, nil
 }
 
-// readSignIn validates an SSO session, except for its expiry and its token's signature.
+// readSignIn checks the claims of an SSO session's token against the current policy, and returns them. It does not
+// verify the token's signature, or check whether the session has expired.
 func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 	doc := c.chain.Current()
 	if _, known := doc.Machines[s.Machine]; !known && s.Machine != "" {
@@ -117,7 +118,8 @@ func (c *Client) loadSignIn() {
 	c.signIn = &ownSignIn{SignIn: s}
 }
 
-// ForgetSignIn deletes the SSO session, and the read session that depends on it. Existing grants are not affected.
+// ForgetSignIn deletes the saved SSO session, and the temporary key that signs API reads under that session. Existing
+// grants are not affected.
 func (c *Client) ForgetSignIn() error {
 	c.signIn = nil
 	c.signer = nil
@@ -161,9 +163,9 @@ func (c *Client) joinedAsListed() bool {
 	return listed
 }
 
-// actingSignIn returns the SSO session that the client acts under. A user with a listed key gets nil once the session
-// has expired or was refused, and continues with the key. Other users keep the session, so that they are told to log in
-// again.
+// actingSignIn returns the SSO session that the client should use, or nil. If the session has expired or brokers have
+// refused it, the result depends on the user. For a user with a key in the policy it is nil, so that they continue with
+// that key. For anyone else it is the unusable session, so that they are later told to log in again.
 func (c *Client) actingSignIn() *policy.SignIn {
 	s := c.SignedIn()
 	if s != nil && (s.Listed || c.joinedAsListed()) && (c.signIn.refused || c.Clock() >= s.Until) {
@@ -187,8 +189,9 @@ func (c *Client) Owns(r Request) bool {
 	return r.Person == c.Person()
 }
 
-// CanCertify reports whether the client can have further keys certified under one of the user's requests. If the policy
-// does not list the client's key, that must be the key that signed the request.
+// CanCertify reports whether this client may request certificates for additional keys under the request's grant. The
+// request must be the user's own. If the client's key is not listed in the policy, it must also be the key that signed
+// the request.
 func (c *Client) CanCertify(r Request) bool {
 	s := c.actingSignIn()
 	return r.Person == c.Person() && (!s.ProvidersWord() || s.Key == r.Signer.Key)

@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file decides which signed messages carry the SSO token. A token limits the grant's window, and verifying it
-// needs the provider's keys, so a user with a listed key sends it only if their name alone is not enough.
+// This file decides which signed messages carry the user's SSO token. A token has two drawbacks: the grant cannot
+// outlast the SSO session, and verifiers need the identity provider's keys. So a user whose key is in the policy sends
+// the token only when it is needed, for example to prove membership of an SSO group.
 
 // SignInNeed describes the requirements for a new SSO login.
 type SignInNeed struct {
@@ -154,8 +155,8 @@ func (c *Client) signInForWindow(r statement.Request, factor policy.FactorKind, 
 	return nil, c.needSignIn(late, SignInNeed{Issuer: s.Issuer, Fresh: true, SecondFactor: s.SecondFactor, Left: left})
 }
 
-// groupsAddTo reports whether a listed user's SSO groups would give the request more than their eligibility by name
-// does.
+// groupsAddTo reports whether a user who is listed in the policy would gain anything by sending their SSO groups with
+// the request. The groups may preapprove the request, or make the user eligible for more hosts or for longer.
 func (c *Client) groupsAddTo(r statement.Request) bool {
 	byName := c.chain.Current()
 	view := c.Policy()
@@ -180,8 +181,9 @@ func (c *Client) isAmong(names []policy.Name) bool {
 	return s != nil && len(s.Groups) > 0
 }
 
-// suggestSignIn adds a login hint to the refusal if an SSO login could help, and otherwise returns nil. A login could
-// help if the names include a group of an identity provider where the user has a subject but no session.
+// suggestSignIn returns the refusal with a hint to log in with SSO, or nil if that would not help. A login may help if
+// one of the names is an SSO group, and the user has an account at that group's identity provider but is not logged in
+// there.
 func (c *Client) suggestSignIn(names []policy.Name, refusal *broker.Error) error {
 	s := c.actingSignIn()
 	for _, group := range policy.DirectoryGroups(names) {
@@ -205,7 +207,9 @@ func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.S
 		enough := c.chain.Current().Decides(me, r.Role, age)
 		if !approves {
 			enough = broker.MayRevoke(c.chain.Current(), me, r.Role)
-		} else if len(r.Needs) > 0 { // the part of the quorum that lists the user by name may already be complete
+		} else if len(r.Needs) > 0 {
+			// Being an approver by name is not enough if that part of the quorum is already complete. The user may then
+			// still count as a member of an SSO group, which needs the token.
 			enough = slices.ContainsFunc(r.Needs, func(n broker.Need) bool { return slices.Contains(n.From, me) })
 		}
 		if enough || !c.isAmong(role.ApproverNames()) {
@@ -261,7 +265,8 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	return s, nil
 }
 
-// tokenOf returns the token to put in a message's head, given the result of SignInToAsk or SignInToDecide.
+// tokenOf returns the SSO token for a message's header. Pass the result of SignInToAsk or SignInToDecide: if that is
+// nil, the message needs no token and the result is empty.
 func (c *Client) tokenOf(s *policy.SignIn) statement.SignIn {
 	if s == nil {
 		return statement.SignIn{}

@@ -137,7 +137,8 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		named := statement.Certificate{Head: head, Grant: string(r.GrantID()), Key: key}
 		answer, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request))
 		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil &&
-			// The response is enough if no other key was added in the meantime.
+			// Use the grant in the response if our key is its only new key. Otherwise another key was added in the
+			// meantime, and the whole grant is fetched again.
 			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 {
 			*r, err = c.verifyGrant(ctx, *answer.Granted, named.Grant)
 			r.GrantView.Certificates = slices.Concat(earlier, r.GrantView.Certificates)
@@ -181,8 +182,9 @@ func (c *Client) CheckCertificate(grant broker.Grant, certificate *ssh.Certifica
 	}, max(c.Clock(), grant.From))
 }
 
-// FilingLife is the lifetime, in seconds, of a signed message that takes effect as soon as it is submitted. Regardless
-// of this, brokers refuse a message that is older than 60 seconds.
+// FilingLife is the lifetime, in seconds, to put in the header of a message that takes effect as soon as it is
+// submitted, such as a revocation. Brokers have a stricter limit of their own: they refuse any such message that is
+// older than 60 seconds.
 const FilingLife statement.Seconds = 300
 
 // ErrArgument marks errors that are caused by an invalid argument from the caller.
@@ -426,8 +428,8 @@ func touchToCertify(doc *policy.Document, r statement.Request) Touch {
 	return touchToRequest(doc, r)
 }
 
-// shownBy returns an error if a signature does not prove the touch, to avoid submitting a message that would be
-// refused.
+// shownBy returns an error unless the signature's security key flags show the level of user presence that t requires.
+// This avoids submitting a message that brokers would refuse.
 func (t Touch) shownBy(proof statement.Proof) error {
 	if t == NoTouch {
 		return nil

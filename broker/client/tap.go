@@ -24,7 +24,7 @@ type Tap struct {
 	Signature         []byte // DER-encoded
 }
 
-// Where the fields of authenticator data begin. The hash of the relying party is first.
+// Byte offsets of the fields in WebAuthn authenticator data. The first 32 bytes are the hash of the relying party ID.
 const (
 	flagsAt      = 32
 	counterAt    = 33
@@ -35,7 +35,8 @@ const (
 func (t Tap) sshSignature() (*ssh.Signature, error) {
 	var numbers struct{ R, S *big.Int }
 	var client struct {
-		Origin jsontext.Value `json:"origin"` // keeps its JSON escapes, because ssh-keygen compares bytes
+		// Origin stays raw JSON, with any escapes, because ssh-keygen compares it byte for byte with the client data.
+		Origin jsontext.Value `json:"origin"`
 	}
 	data := t.AuthenticatorData
 	if len(data) < extensionsAt {

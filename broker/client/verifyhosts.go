@@ -31,7 +31,7 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 type hostAnswer struct {
 	api.Hosts
 	isWhole   bool
-	asked     []string           // the names searched for; any that a partial list lacks are not enrolled
+	asked     []string           // the names that were searched for; a name missing from the answer is not enrolled
 	mayUpdate bool               // the client may fetch the policy revisions that the answer refers to
 	progress  hoststore.Progress // saved with the hosts, unless its Revision is 0
 }
@@ -45,7 +45,8 @@ type hostMerge struct {
 	shown  hostAnswer
 	opened []*openedEnrolment // the decoded enrolments of the hosts in the broker's answer
 
-	covered map[statement.HostName]bool // the names that a partial answer would list if they were enrolled
+	// The names that a search covered. If one of them is missing from the answer, that host is not enrolled.
+	covered map[statement.HostName]bool
 	saved   savedHosts                  // the saved hosts that the answer may change or contradict
 	before  hostsByName                 // the saved hosts that still verify
 	known   hostsByName                 // the saved hosts after the broker's answer has been applied
@@ -163,7 +164,9 @@ func (m *hostMerge) readAffected() savedHosts {
 		_, bare := hostaddr.Spellings(name)
 		m.covered[statement.HostName(bare)] = true
 	}
-	for _, proof := range m.shown.Removed { // these names are not marked as covered: a removal may be for an earlier machine
+	// Also load the hosts that removals name. Do not add them to m.covered, which would treat them as gone: the removal
+	// may be for an earlier machine with the same name.
+	for _, proof := range m.shown.Removed {
 		names = append(names, string(removalIn(proof).Name))
 	}
 	return m.store.Find(append(names, movedHosts(m.state, m.chain.Current())...), keys...)
@@ -181,8 +184,9 @@ func movedHosts(saved hoststore.State, doc *policy.Document) (names []string) {
 	return names
 }
 
-// covers reports whether the answer would list a host, if it were enrolled. An empty list covers nothing: a user who has
-// lost their rights for a while is shown no hosts.
+// covers reports whether a host's absence from the broker's answer means that the host is not enrolled. That holds for
+// the names that were searched for, and for every name if the answer is the full list. An empty full list proves
+// nothing, because brokers show no hosts to a user who has temporarily lost their rights.
 func (m *hostMerge) covers(name statement.HostName) bool {
 	return m.covered[name] || (m.shown.isWhole && len(m.opened) > 0)
 }
@@ -258,8 +262,9 @@ type shownHost struct {
 	rekeyed *statement.Proof
 }
 
-// addHosts merges the hosts in the answer into the known hosts. Former operators' hosts and pool hosts come last,
-// because they must not take a name or address from the others.
+// addHosts merges the hosts in the broker's answer into the known hosts. The less trusted hosts are added last, so that
+// they cannot take a name or address from the others. These are pool hosts, and hosts whose token was signed by a
+// former operator.
 func (m *hostMerge) addHosts(ctx context.Context) {
 	var unpinned, pooled []shownHost
 	chain, unfetched := m.chainForNewHosts(ctx)
@@ -297,7 +302,8 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 	}
 
 	if len(unpinned) > 0 {
-		// The client knew the fleet only if it has fetched a full list, and not just search results.
+		// Restrict these hosts to the known DNS domains only if the client has fetched a full host list before. Search
+		// results show only a part of the fleet.
 		knewFleet := len(m.before) > 0 && (m.state.Listed > 0 || m.state.KnewFleet)
 		limits := limitsBy(m.known, knewFleet)
 		for _, host := range unpinned {
@@ -334,8 +340,9 @@ func (m *hostMerge) addOperatorsHost(host shownHost, limits unpinnedLimits) {
 	m.keepNewer(host)
 }
 
-// isNewerThan reports whether h has a newer token than other. It compares policy revisions before times, because a
-// signer can choose any time, but a former operator cannot use a revision after their removal.
+// isNewerThan reports whether h has a newer enrolment token than the other host. It compares the tokens' policy
+// revisions first, and their times only on a tie. A former operator can put any time in a token, but can only name a
+// revision in which they were still an operator.
 func (h Host) isNewerThan(other Host) bool {
 	return cmp.Or(cmp.Compare(h.Token.Policy.Revision, other.Token.Policy.Revision),
 		cmp.Compare(h.Token.Created, other.Token.Created)) > 0

@@ -4,19 +4,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Spender identifies who is charged against a daily budget of audit log bytes: a host, or a user or workload with one
-// particular key or SSO login. From rules version 7, the refused enrolments of one host or pool have a budget too.
+// Spender identifies the owner of a daily budget, which limits the bytes that it can add to the audit log. Each host
+// has a budget, and so does each key or SSO login of a user or workload. From rules version 7, each host name or pool
+// also has a separate budget for refused enrolment attempts.
 type Spender struct {
 	Host   statement.HostName `json:"host,omitzero"`
 	Person statement.Person   `json:"person,omitzero"`
-	// With is the fingerprint of a listed key, or the workload or subject of an SSO login. For enrolments it is "host
-	// NAME" or "pool NAME".
+	// With says what the Person signed with: the fingerprint of a key in the policy, or else their SSO subject or
+	// workload identity. In a budget for refused enrolments, it is "host NAME" or "pool NAME" instead.
 	With string `json:"with,omitzero"`
-	// A blocked signer has a separate budget, so that a flood before the block cannot hide attempts after it.
+	// Blocked marks the separate budget that a signer uses while blocked. Otherwise an attacker could use up the budget
+	// before the block, and their attempts after it would not be logged.
 	Blocked bool `json:"blocked,omitzero"`
 }
 
-// IsEnrolments reports whether the spender stands for the refused enrolments of a host or pool.
+// IsEnrolments reports whether s identifies a budget for refused enrolment attempts, as opposed to the budget of a host
+// or a user.
 func (s Spender) IsEnrolments() bool { return s.Host == "" && s.Person == "" }
 
 // BudgetSpent records that the previous event used up the daily budget of a host or key, or brought a host to its
@@ -26,8 +29,8 @@ type BudgetSpent struct {
 	Spender `json:",embed"`
 	Bytes   int64          `json:"bytes"` // the size of the budget or hard limit that was reached
 	Until   statement.Time `json:"until"` // the end of the day
-	// Ceiling means that the host reached its hard daily limit. Most of its reports are refused for the rest of the
-	// day, which leaves a gap. It is set from rules version 7.
+	// Ceiling is true if the host has reached its hard daily limit (from rules version 7). Most of the host's reports
+	// are then refused for the rest of the day, and will be missing from the audit log.
 	Ceiling bool `json:"ceiling,omitzero"`
 }
 

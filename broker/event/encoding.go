@@ -70,8 +70,9 @@ func DecodeUnchecked(leaf []byte) (Event, error) {
 	return e, json.Unmarshal(leaf, e)
 }
 
-// MayBeKind reports whether a leaf can be an event of one of the kinds, without decoding it. Text inside an event
-// cannot match, because its quotes are escaped.
+// MayBeKind reports whether an encoded event may be of one of the given kinds. It searches the JSON for "kind":"NAME"
+// instead of decoding it. Free text in the event cannot cause a false match, because quotes inside JSON strings are
+// escaped.
 func MayBeKind(leaf []byte, kinds ...broker.EventKind) bool {
 	return slices.ContainsFunc(kinds,
 		func(kind broker.EventKind) bool { return bytes.Contains(leaf, []byte(`"kind":"`+string(kind)+`"`)) })

@@ -139,7 +139,8 @@ type PolicyAdopted struct {
 	Announced statement.Time `json:"announced,omitzero"` // when the revision's delay began
 	// StoppedBy is set if this revision only cancels a delayed revision. It names the steward who signed.
 	StoppedBy statement.Person `json:"stopped_by,omitzero"`
-	// Overtakes is true if this revision took effect at once and discarded the stewards' delayed revision.
+	// Overtakes is true if another revision from the stewards was still waiting for its delay, and this revision
+	// replaced it by taking effect at once.
 	Overtakes bool `json:"overtakes,omitzero"`
 }
 
@@ -221,9 +222,9 @@ type StatementRefused struct {
 	Proof  statement.Proof       `json:"proof"`
 }
 
-// EpochBegun records that the deployment was restored from a copy of its audit log. The events directly after it end
-// all earlier grants and requests. Its time comes from the operator, and may be earlier than that of the preceding
-// events.
+// EpochBegun records that the deployment was restored from a backup of its audit log. It is followed by events that end
+// all open grants and requests. Its timestamp comes from the operator's clock, so it may be earlier than the timestamps
+// of the events before it.
 type EpochBegun struct {
 	Header `json:",embed"`
 	Epoch  uint64           `json:"epoch"`

@@ -6,10 +6,12 @@ import (
 	"pim-ssh/broker"
 )
 
-// Rules is the newest rules version that this build knows. The version in force is replicated (State.Rules), so brokers
-// of different builds make the same decisions until an operator raises it. Each version's behaviour is frozen: a later
-// build must produce byte-identical events. A broker stops at a command with an unknown version, because applying the
-// command might make its state diverge from the other brokers'.
+// Rules is the newest rules version that this build knows. A rules version fixes the behaviour of the state machine:
+// under the same version, every build must produce byte-identical events.
+//
+// The version in use is part of the replicated state (State.Rules), and changes only when an operator raises it. Old
+// and new builds can therefore run in one cluster. A broker stops if it receives a command with a version that it does
+// not know, because its state might otherwise diverge from the other brokers'.
 //
 // Version 4 logs reasons as text, and version 5 as codes. packaging/doc/dev/formats.md lists what later versions add.
 const Rules = 9

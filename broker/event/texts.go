@@ -2,8 +2,8 @@ package event
 
 import "pim-ssh/broker"
 
-// WithTexts returns the event with its reason codes replaced by text, as rules version 4 logged them. It is for human readers
-// and for programs that do not know the codes.
+// WithTexts returns the event with the code in its Why field replaced by a readable message. That is the form in which
+// rules version 4 logged reasons. It is for human readers, and for programs that do not know the codes.
 func WithTexts(e Event) Event {
 	withText := func(r broker.Reason) broker.Reason { return broker.Reason{Text: r.String()} }
 	switch e := e.(type) {

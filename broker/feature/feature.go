@@ -29,7 +29,7 @@ const (
 	EndedRequestLimit  = 6 // the state keeps a limited number of ended requests for each user
 	UsagePruning       = 6 // old usage of roles' time budgets is dropped from the state
 	TOTPReencryption   = 6 // TOTP seeds are re-encrypted when the set of brokers changes
-	Compression        = 6 // disks may hold compressed data, which would prevent a downgrade under older rules
+	Compression        = 6 // brokers may compress data on disk, which older releases cannot read
 	RecordingHashes    = 6 // brokers accept the hashes of a recording's chunks
 	ReportBatches      = 6 // hosts may send reports in batches
 	ArchivedActivity   = 6 // clients understand that part of a grant's activity is archived
@@ -55,7 +55,7 @@ const (
 const (
 	StatementsOf050      = 8 // the statements and fields that release 0.5.0 added
 	TokenBatches         = 8 // one signature covers many host tokens
-	RoutineAlerts        = 8 // expected alerts are marked as routine
+	RoutineAlerts        = 8 // alerts about expected events need no acknowledgement
 	AnnouncementWarnings = 8 // the alert for a waiting revision is a warning by default
 	UnattributedChanges  = 8 // an alert blames no user for changes whose author is unclear
 	OnCallBotApprovals   = 8 // alerts recognize approvals by the on-call bot
@@ -63,24 +63,26 @@ const (
 	BlockingWaitingKeys  = 8 // the keys of a waiting revision can be blocked
 	HookDemandCheck      = 8 // a request is refused if a hook demands more approvals than are possible
 	RelabelledHostEnds   = 8 // a relabelled host can still confirm that a grant has ended
-	ExtensionTracking    = 8 // a grant is kept as long as its extensions are, so that the grant leads to them
+	ExtensionTracking    = 8 // an expired grant is kept, so that its ID can be used to find its extensions
 	EnrolmentPinCheck    = 8 // a token is refused if a waiting revision removes the key that signed it
 	ExpiringDisallowed   = 8 // a pending request expires when a revision no longer allows it
-	VerifiedHostRemovals = 8 // the removal of a host keeps what is needed to verify its history
+	VerifiedHostRemovals = 8 // a removal records when the host enrolled, and its signed count of reports
 	RestoreEndsSSO       = 8 // SSO sessions from before a restore are invalid
 	PackedSnapshots      = 8 // snapshots hold the policy's revisions in packed form
 )
 
 // Features of rules version 9 (release 0.6.0).
 const (
-	// More revisions count as routine, each subject has at most one open alert, and the most dangerous change is listed
-	// first.
+	// Alerts are less noisy. More kinds of policy change need no acknowledgement, a repeated problem has only one open
+	// alert, and an alert about a revision lists the most dangerous change first.
 	LessAlertNoise       = 9
 	CriticalExpiryAlerts = 9 // expiry alerts are critical in the policy's last week
 	ReviewAwareAlerts    = 9 // alerts about unused eligibility take account of the role's reviews
-	OutdatedPinCheck     = 9 // a revision with outdated pins is refused, and so is a removal that would outdate them
-	RefusingPolicyRaces  = 9 // a second revision with the same number is refused without logging a fork
-	EndingExtensions     = 9 // when the policy ends a grant, its extensions end too
-	ExpiringScheduled    = 9 // a scheduled request expires at the end of its window
-	OwnReviews           = 9 // the only admin may close their own alerts and reviews
+	// A revision's list of a departing operator's valid messages (policy.Pin) must be up to date. While that revision
+	// waits, the operator cannot remove hosts, because the removal would be missing from the list.
+	OutdatedPinCheck    = 9
+	RefusingPolicyRaces = 9 // a second revision with the same number is refused without logging a fork
+	EndingExtensions    = 9 // when the policy ends a grant, its extensions end too
+	ExpiringScheduled   = 9 // a scheduled request expires at the end of its window
+	OwnReviews          = 9 // the only admin may close their own alerts and reviews
 )

@@ -29,9 +29,11 @@ func (s *State) Announced() (Announced, bool) {
 	return *s.announced, true
 }
 
-// announce handles a revision that must wait for a delay. It announces the revision when it is first submitted, and
-// adopts it when it is submitted again after the delay. A Tick adopts it by the same path, so the audit log can be
-// replayed from its events alone.
+// announce handles a policy revision that must wait for a delay. The first submission logs PolicyAnnounced. If the
+// revision is submitted again after the delay, it is adopted.
+//
+// A Tick adopts a due revision by submitting it again in this way. An auditor can therefore replay the adoption from
+// the PolicyAdopted event alone, without knowing about the Tick.
 func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outcome, error) {
 	next, err := t.chain.Adopt(p)
 	if err != nil {
@@ -81,8 +83,10 @@ func stoppedBy(next policy.Chain, p statement.Proof) statement.Person {
 	if next.Current().Stops == "" {
 		return ""
 	}
-	signers, _ := statement.OpenPayload(statement.KindPolicy, p)    // the signatures were already verified
-	signed, _ := next.Current().Signatures(next.Current(), signers) // a cancelling revision has the same stewards
+	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // the signatures were already verified
+	// Look up the signer among the new revision's own stewards. A cancelling revision does not change who the stewards
+	// are.
+	signed, _ := next.Current().Signatures(next.Current(), signers)
 	return signed.Stewards[0]
 }
 

@@ -47,7 +47,8 @@ func (s *State) approvalsOf(r *Request) []broker.Approval {
 
 func approverOf(a broker.Approval) Signer { return Signer{a.Person, a.SignIn} }
 
-// dropApprovals removes the approvals that match drop from all pending requests. No host has seen those requests yet.
+// dropApprovals removes from all pending requests the approvals for which drop returns true. Hosts need not be told,
+// because they have not seen these requests yet.
 func (s *State) dropApprovals(drop func(a broker.Approval, decision statement.Proof) bool) {
 	for stem := range s.open {
 		if s.requests[stem].StateAt(s.now) != broker.StatePending {
@@ -77,8 +78,9 @@ func (s *State) lacksCode(doc *policy.Document, r *Request) func(decision statem
 	return func(decision statement.Hash) bool { return demanded && !slices.Contains(r.ApprovedWithCode, decision) }
 }
 
-// dropWithoutCode removes approvals that lack a required TOTP code from the checked grant proof. It keeps the decisions
-// in the now parameter, because the current command has just checked their codes.
+// dropWithoutCode removes the approvals that lack a required TOTP code from a checked grant proof. The last argument
+// lists the decisions that arrived in the current command. Those are kept: their codes have just been checked, but the
+// state does not show that yet.
 func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier, now ...statement.Hash) {
 	lacksCode := t.state.lacksCode(t.chain.Current(), r)
 	checked.DropApprovals(func(a broker.Approval) bool {
@@ -86,8 +88,9 @@ func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier,
 	})
 }
 
-// hasDecided reports whether the approver already has a valid decision on the request. If the request has more passkey
-// approvals than its role now allows, each of those approvers may approve again with an SSH key.
+// hasDecided reports whether the approver already has a valid decision on the request. A passkey approval is ignored if
+// a policy change has left the request with more passkey approvals than the role allows. That lets the approver approve
+// again with an SSH key.
 func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool {
 	lacksCode := s.lacksCode(s.chain.Current(), r)
 	return slices.ContainsFunc(s.decisionsOf(r, approver), func(d broker.Approval) bool {
@@ -95,9 +98,9 @@ func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool
 	})
 }
 
-// decisionsOf returns the approver's earlier decisions on a request, including those made under another user name. If
-// the approver now signs with a key listed in the policy, decisions made through SSO alone are ignored, because the
-// listed key may carry more authority.
+// decisionsOf returns the approver's earlier decisions on a request, including any made under another user name. If the
+// approver now signs with a key that the policy lists, it leaves out decisions that they made with only an SSO login.
+// They can then decide again with the key, which may have more rights.
 func (s *State) decisionsOf(r *Request, approver Signer) []broker.Approval {
 	return slices.DeleteFunc(s.approvalsOf(r), func(d broker.Approval) bool {
 		return !approver.mayBe(approverOf(d)) || (approver.Listed() && !approverOf(d).Listed())

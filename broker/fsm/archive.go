@@ -72,7 +72,8 @@ func (s *State) addArchived(e *event.RecordArchived) {
 	s.cluster.Archived = all[max(0, len(all)-MaxArchived):]
 }
 
-// retentionUnder returns how long events are kept. doc is the last revision that followRetention has seen.
+// retentionUnder returns how long audit log events are kept. That is the period in doc, unless the state records a
+// delayed change to a shorter period. doc must be the last revision that followRetention has processed.
 func (s *State) retentionUnder(doc *policy.Document) policy.Retention {
 	return cmp.Or(s.cluster.Retention, policy.Retention{Keep: doc.KeepEvents()})
 }
@@ -90,8 +91,8 @@ func (s *State) followRetention(before *policy.Document) {
 	s.cluster.Retention = next
 }
 
-// limitRetentionDelay caps the wait for a shorter retention after a restore, which may have set back a clock that was
-// far ahead.
+// limitRetentionDelay runs after a restore. It ensures that a pending, shorter retention period takes effect no later
+// than the normal delay from now. Its start time may have been computed with a clock that was far ahead.
 func (s *State) limitRetentionDelay() {
 	s.cluster.Retention.From = min(s.cluster.Retention.From, s.now.Add(policy.ShorterKeepDelay))
 }

@@ -28,8 +28,9 @@ func (s *State) FirstListed(key statement.Key) (index uint64, isListed bool) {
 	return 0, false
 }
 
-// CheckNotBlocked refuses a blocked key. This check is never applied to signatures on policies, because a single
-// operator could then lock the stewards out.
+// CheckNotBlocked refuses a blocked key. It is not applied to a fully signed policy revision, because a single operator
+// could then keep the stewards from changing the policy by blocking their keys. It does apply to the signatures on a
+// proposal.
 func (s *State) CheckNotBlocked(key statement.Key) error {
 	if b, blocked := s.blocked[key]; blocked {
 		return broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.By)
@@ -139,8 +140,9 @@ func (s *State) applyBlock(p statement.Proof) {
 	}
 }
 
-// checkBlockable refuses a key that does not belong to the user. A key that has left the policy can be blocked, because
-// hosts may still list it. From rules version 8, so can a key that a pending revision would add.
+// checkBlockable checks that a key which is to be blocked belongs to the given user. The user's former keys are
+// accepted too, because hosts with an older policy may still trust them. From rules version 8, so is a key that a
+// proposed or delayed revision would give the user.
 func (t *transition) checkBlockable(of statement.Person, key statement.Key) error {
 	if slices.Contains(broker.Unblockable(t.chain.Current()), key) {
 		return broker.Refuse(broker.Denied, "block-custodian", key.Fingerprint())

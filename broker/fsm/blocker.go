@@ -48,8 +48,9 @@ func (t *transition) checkBlockerSubject(b BlockedSubject) error {
 	return t.checkBlockerLimit(t.userOf(b))
 }
 
-// checkBlockerLimit enforces MaxBlockedPerHour. It counts the current blocks, so it needs no state of its own. All keys
-// and subjects of a listed user count once, so that the limit never leaves a user half blocked.
+// checkBlockerLimit refuses a block if the signer has already blocked MaxBlockedPerHour other users in the last hour.
+// It counts the existing blocks, so it needs no counter of its own. It counts users instead of keys and SSO subjects,
+// so that the limit cannot leave a user with only some of them blocked.
 func (t *transition) checkBlockerLimit(next Holder) error {
 	counts := func(by statement.Person, at statement.Time) bool {
 		return by == t.signer.Person && at <= t.now && t.now < at.Add(60*60) // a restore can set the time back

@@ -28,8 +28,8 @@ func (s *State) BreakglassSessions() []BreakglassSession {
 	return all
 }
 
-// needsRules5 reports whether a message is too new for brokers of release 0.1.0. Under rules version 4 the cluster may
-// include such brokers, so the message is refused without logging an event.
+// needsRules5 reports whether a message is too new for brokers of release 0.1.0, which a cluster under rules version 4
+// may still include. Those brokers refuse such a message without logging an event, so newer brokers must do the same.
 func needsRules5(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Report:
@@ -75,8 +75,9 @@ func (t *transition) reviewBreakglass(b statement.Review, p statement.Proof) err
 	return nil
 }
 
-// breakglassNamed returns the break-glass sessions that a review covers. It returns nil unless they are exactly the
-// unreviewed sessions that the reviewer saw.
+// breakglassNamed returns the break-glass sessions that a review covers. A review of several sessions contains a hash
+// of the list that the reviewer saw. The result is nil if that list differs from the sessions that now await review in
+// that range.
 func (s *State) breakglassNamed(b statement.Review) []BreakglassSession {
 	if b.Span == nil {
 		if e, open := s.breakglass[b.Entry]; open {
@@ -106,8 +107,9 @@ func (s *State) deleteBreakglass(e *event.EntryReviewed) {
 	s.breakglassSums.Set(report, nil)
 }
 
-// addBreakglass stores a break-glass session until it is reviewed. A report of a gap in the host's files is treated as a
-// session that has already ended.
+// addBreakglass stores a break-glass session until it is reviewed. A report without an account means that some of the
+// host's own records of break-glass sessions are missing. It is stored for review too, as a session that has already
+// ended.
 func (s *State) addBreakglass(e *event.HostReported, report statement.Report) {
 	added := BreakglassSession{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
 		At: min(report.At, e.At)}

@@ -34,8 +34,9 @@ func usageKeyOf(who Signer, role statement.RoleName) usageKey {
 
 func (u *usage) key() usageKey { return usageKey{cmp.Or(u.Subject, Holder(u.Person)), u.Role} }
 
-// dropAt returns the time after which an unlisted SSO user's usage can be deleted. It returns Never for listed users,
-// whose usage dropOldUsage deletes when a revision is adopted.
+// dropAt returns the time after which sweepUsage may delete this record. That applies only to SSO users whom the policy
+// does not list. For other users it returns Never, because dropOldUsage deletes their records whenever a revision is
+// adopted.
 func (u *usage) dropAt() (at statement.Time) {
 	if u.Subject == "" {
 		return broker.Never
@@ -60,8 +61,8 @@ func (one usedWindow) over(now statement.Time) bool {
 	return one.Until <= max(one.From, now.Add(-policy.MaxPer))
 }
 
-// maxWindows limits how many grants of one budgeted role a user can have within policy.MaxPer, because each change
-// hashes all of them again.
+// maxWindows limits how many grants a user can have within policy.MaxPer, for one role that has a time budget. The list
+// of those grants must stay short, because all of it is hashed again for the state's digest after each change.
 const maxWindows = 2000
 
 // Used returns how long a user has held a role recently, plus the remaining time of their open grants. The per
@@ -77,7 +78,8 @@ func (s *State) Used(who Signer, role statement.RoleName, per statement.Seconds,
 	return total
 }
 
-// checkBudget refuses more time than the role's budget allows.
+// checkBudget refuses a request if the additional time in the last argument would take the user over the role's time
+// budget.
 func (t *transition) checkBudget(who Signer, name statement.RoleName, role policy.Role,
 	more statement.Seconds) error {
 	b := role.Budget
@@ -105,8 +107,9 @@ func (t *transition) checkBudget(who Signer, name statement.RoleName, role polic
 		used.Std(), more.Std())
 }
 
-// timeOpened returns how much time in a role the current command has already granted to a user. One policy revision can
-// complete the quorum of several requests.
+// timeOpened returns how much time in a role the current command has already granted to a user, which the state does
+// not show yet. One command can open several grants, because a new policy revision can complete the quorum of several
+// requests.
 func (t *transition) timeOpened(key usageKey) statement.Seconds {
 	total := statement.Seconds(0)
 	for _, e := range t.events {
@@ -164,8 +167,9 @@ func (s *State) deleteUsage(key usageKey) {
 	delete(s.usage, key)
 }
 
-// sweepUsage deletes the outdated usage of unlisted SSO users. This cannot wait for a policy revision, because such
-// users come and go without one.
+// sweepUsage deletes the old time budget records of SSO users whom the policy does not list. Other users' records are
+// cleaned up whenever a revision is adopted. That is not enough here, because any number of SSO users can come and go
+// between two revisions.
 func (s *State) sweepUsage() {
 	s.usageSweepAt = broker.Never
 	for key, u := range s.usage {

@@ -13,8 +13,9 @@ import (
 
 // This file handles requests that select hosts by label instead of by name.
 
-// Concerns reports whether a host must be told about a request. Once true, it stays true under later revisions: the
-// host must learn when the grant ends, because its labels or the role could change back.
+// Concerns reports whether a host must be told about a request. That is the case if the request selected the host under
+// any revision since it was made. Even a host that is no longer selected must learn when the grant ends, because a
+// later revision could select it again.
 func (s *State) Concerns(r Request, name statement.HostName) bool {
 	if len(r.Body.Labels) == 0 {
 		return slices.Contains(r.Body.Hosts, name)

@@ -7,20 +7,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// From rules version 7, each host has a ceiling: a hard limit on the bytes that it can add to the audit log in a day, even if
-// it is compromised. The event that reaches the ceiling is followed by a BudgetSpent with Ceiling set. For the rest of
-// the day, the host's reports are refused without an event. Hosts of every release then drop the report and skip its
-// sequence number, so the next accepted report reveals the gap.
+// From rules version 7, each host has a "ceiling": a hard limit on the bytes that it can add to the audit log in a day,
+// even if it is compromised. When a host reaches it, brokers log a BudgetSpent event with Ceiling set, and refuse the
+// host's reports for the rest of the day without logging the refusals. Hosts of every release discard a refused report
+// and do not reuse its sequence number, so the next accepted report shows that some are missing.
 //
-// The few messages that must not be lost are still accepted, up to a reserve. Once that is spent, the host is told to
-// retry them later.
+// A few essential messages, such as the end of a grant, are still accepted. They count against an extra allowance, the
+// "reserve". Once that is used up too, the host is told to send them again later.
 
 const (
-	// defaultCeiling is a host's daily limit in bytes if the policy gives hosts no daily budget. It allows about 500
-	// 000 sudo runs.
+	// defaultCeiling is a host's daily limit in bytes if the policy gives hosts no daily budget. It allows about
+	// 500,000 sudo runs.
 	defaultCeiling = 200_000_000
-	// ceilingReserve is how many bytes of essential messages a host may send above its daily limit. It allows about 15
-	// 000 reports that a grant has ended.
+	// ceilingReserve is how many bytes of essential messages a host may send above its daily limit. It allows about
+	// 15,000 reports that a grant has ended.
 	ceilingReserve = 10_000_000
 )
 
@@ -63,7 +63,9 @@ func (t *transition) checkCeiling(b statement.Body) error {
 		if !passesCeiling(b, spent) {
 			return broker.Refuse(broker.Denied, "daily-ceiling-reached", who.Host, tomorrow)
 		}
-	case statement.Enrolment: // A pool host must renew its enrolment, or rejoin, before it can report that a grant ended.
+	case statement.Enrolment:
+		// Enrolments are accepted above the limit, because a pool host may have to renew its enrolment or rejoin its
+		// pool before it can report that a grant has ended.
 		if t.state.identities[b.Identity] != who.Host && !t.state.wasDropped(who.Host, b.Identity) {
 			return nil // a different machine that uses the same name
 		}
@@ -75,11 +77,12 @@ func (t *transition) checkCeiling(b statement.Body) error {
 	return nil
 }
 
-// passesCeiling reports whether a report is important enough to use the reserve above the host's daily limit. New host
-// keys qualify because they are reported only once, and nobody could log in if that report were lost.
+// passesCeiling reports whether a report is important enough to be accepted after the host has reached its hard daily
+// limit. Such reports use an extra allowance, ceilingReserve. New SSH host keys qualify because they are reported only
+// once, and nobody could log in if that report were lost.
 //
-// Any user can cause any number of recordings, so the final hashes of recordings get only the first half of the
-// reserve.
+// The final hash of a session recording qualifies only while half of the allowance is left. Any user can start any
+// number of recordings, and could otherwise use all of it up.
 func passesCeiling(r statement.Report, spent spending) bool {
 	switch r.What {
 	case statement.GrantEnded, statement.ResidueFound, statement.HostKeysChanged:

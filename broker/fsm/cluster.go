@@ -57,10 +57,11 @@ type Membership int
 // The possible values of Membership. The zero value gives no rights.
 const (
 	Unlisted Membership = iota // the policy lists no such broker
-	// The policy lists the broker. Its disk either founded the cluster or is waiting for an operator to add it.
+	// Listed means that the policy lists the broker, but no operator has added it to the cluster. It is either one of
+	// the cluster's original brokers, or still waiting to be added.
 	Listed
 	OtherDisk // an operator added the broker with another disk
-	Removed   // this disk was removed, for ever
+	Removed   // the broker was removed, and can never rejoin with this disk
 	Watching  // an operator added the broker as a non-voter
 	Voter     // an operator added the broker as a voter
 )
@@ -93,8 +94,10 @@ func (s *State) Rules() int {
 }
 
 // Membership returns the status of a broker with the given disk. An empty disk ID means the disk that the broker was
-// bootstrapped with. For that disk, the result Listed does not prove that the broker founded the cluster; only the
-// founding policy proves that.
+// bootstrapped with.
+//
+// A result of Listed for that disk does not prove that the broker is one of the cluster's original members. To find
+// that out, check the policy revision with which the cluster was founded.
 func (s *State) Membership(name statement.BrokerName, disk statement.Disk) Membership {
 	m, member := s.member(name)
 	_, listed := s.chain.Current().Brokers[name]
@@ -162,8 +165,9 @@ func (s *State) checkRules(c Command) error {
 	}
 }
 
-// decideCluster handles an operator's message about the cluster. A refused attempt to raise the rules version is not
-// logged, because its command would stop every broker that does not know the new version.
+// decideCluster handles an operator's message about the cluster. If an attempt to raise the rules version is refused,
+// no event is logged. That command carries the new version number, so replicating it would stop every broker that does
+// not know that version.
 func (t *transition) decideCluster(c Command) (Outcome, error) {
 	out, err := t.decideStatement(c)
 	if err != nil && t.rules > t.state.Rules() {
@@ -338,8 +342,9 @@ func (s *State) removeDisk(r RemovedDisk) {
 		func(m Member) bool { return m.Name == r.Name && m.Disk == r.Disk })
 }
 
-// removeUnlisted permanently removes the brokers that the newly adopted policy no longer lists. A broker that is listed
-// again later counts as a new broker. The revisions that the cluster was founded with may add and drop brokers freely.
+// removeUnlisted permanently removes the brokers that the newly adopted policy no longer lists. If such a broker is
+// listed again later, it counts as a new broker. The function does nothing for revisions up to the one with which the
+// cluster was founded, so those may drop a broker and list it again.
 func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e *event.PolicyAdopted) {
 	if e.Revision <= s.cluster.Founding {
 		return
@@ -377,8 +382,9 @@ func isSorted[T any](list []T, compare func(a, b T) int) bool {
 	return true
 }
 
-// CheckBrokerAdded verifies the signed message with which an operator adds a broker. Only the audit log can tell
-// whether the message was accepted, and whether the disk has been removed since.
+// CheckBrokerAdded verifies the signed message with which an operator adds a broker. It does not prove that the broker
+// is a member now: the cluster may have refused the message, or removed the broker since. Only the audit log shows
+// that.
 func CheckBrokerAdded(c policy.Chain, p statement.Proof) (statement.Cluster, error) {
 	body, o, err := broker.OpenStatement[statement.Cluster](c, p)
 	if err != nil {

@@ -20,7 +20,8 @@ func (t *transition) checkConditions(name statement.RoleName, role policy.Role) 
 	return t.checkHours(name, role)
 }
 
-// checkHours enforces the role's hours, using the result of the leader's check.
+// checkHours refuses a message that arrived outside the role's allowed hours. It does not compute the local time
+// itself: the Raft leader has done that, and put the result in the command.
 func (t *transition) checkHours(name statement.RoleName, role policy.Role) error {
 	if role.Hours != nil && !t.checks.Hours {
 		return broker.Refuse(broker.Denied, "hours-outside", name, fmt.Sprintf("%.20s", t.checks.Local),

@@ -10,10 +10,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The daily budget limits how much a runaway host or client can add to the audit log. All reports count against the
-// host's budget, and refused messages against the signing key's. The event that exhausts a budget is followed by
-// BudgetSpent. For the rest of the day, the host's reports of sessions and sudo commands are refused, and refusals are
-// not logged. Nothing else changes, so a user's valid messages are still accepted. A host also has a hard limit: see
+// Daily budgets limit how many bytes a runaway host or client can add to the audit log. A host's budget counts all of
+// its reports. A signing key's budget counts only its refused messages, so a user's valid messages are always accepted.
+//
+// When a budget runs out, brokers log BudgetSpent. For the rest of the day, they stop logging refusals for that host or
+// key, and refuse the host's reports of sessions and sudo commands. A host also has a higher, hard limit: see
 // ceiling.go.
 
 // enrolmentsBudget is how many bytes of refused enrolments one host or pool may add to the audit log in a day, from
@@ -25,7 +26,7 @@ type spending struct {
 	Spender event.Spender `json:"spender"`
 	Bytes   int64         `json:"bytes"`
 	Told    bool          `json:"told,omitzero"`    // BudgetSpent was logged, and the budget was not raised since
-	Capped  bool          `json:"capped,omitzero"`  // BudgetSpent was logged for the host's hard limit
+	Capped  bool          `json:"capped,omitzero"`  // the host has reached its hard limit, and that was logged
 	Reserve int64         `json:"reserve,omitzero"` // bytes added above the hard limit; not counted in Bytes
 }
 
@@ -78,8 +79,9 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	return who, int64(len(p.Payload))
 }
 
-// chargeOfEnrolment charges a refused enrolment to a separate budget and never to the host's own, because another
-// machine can claim the host's name. A pool shares one budget, because its machines can choose any name.
+// chargeOfEnrolment returns the daily budget to which a refused enrolment is charged, and its size in bytes. That is
+// never the budget of the enrolled host, which another machine could use up by claiming the host's name. All machines
+// of a pool share one budget, because they could otherwise get a fresh budget by choosing a new name.
 func (s *State) chargeOfEnrolment(e *event.StatementRefused) (who event.Spender, bytes int64) {
 	if s.Rules() < feature.EnrolmentBudgets {
 		return who, 0
@@ -110,9 +112,12 @@ func (t *transition) spentToday(who event.Spender) spending {
 	return t.state.spendings.at(spenderKey(who))
 }
 
-// checkDailyBudget enforces a host's two daily limits, without logging the refusals. Above the hard limit, checkCeiling
-// applies. Above the lower budget, reports that the host could summarise are refused as Expired. No other report gets
-// that error, so the host recognises the case and reuses the report's sequence number.
+// checkDailyBudget enforces a host's two daily limits: the hard limit (see checkCeiling) and the lower daily budget.
+// The refusals are not logged.
+//
+// Over the budget, it refuses the reports that the host could send as totals instead. The error has the kind Expired,
+// which reports get in no other case. That tells the host that it is over budget, and can reuse the report's sequence
+// number.
 func (t *transition) checkDailyBudget(b statement.Body) error {
 	if err := t.checkCeiling(b); err != nil {
 		return err
@@ -184,7 +189,8 @@ func (s *State) countSpending(e event.Event, before statement.Time) {
 	case *event.BudgetSpent:
 		s.noteSpent(e)
 	case *event.HostEnrolled:
-		if who := (event.Spender{Host: e.Host}); s.Rules() >= feature.EnrolmentBudgets { // a new host with a reused name starts from zero
+		// Reset the budget, so that a new host does not inherit the usage of an earlier host with the same name.
+		if who := (event.Spender{Host: e.Host}); s.Rules() >= feature.EnrolmentBudgets {
 			s.spendingSums.Set(who, nil)
 			s.spendings.delete(spenderKey(who))
 		}
@@ -214,8 +220,8 @@ func (s *State) noteSpent(e *event.BudgetSpent) {
 	switch {
 	case e.Ceiling:
 		u.Capped = true
-	// Reset the byte count to the budget. If stewards have just lowered the budget, this leaves room for the host's
-	// summaries below its hard limit.
+	// Count only the budget itself as used. If stewards have just lowered the budget, the real count could already be
+	// above the hard limit, which is twice the budget. The host could then not even send its totals.
 	case s.ceilingOf(e.Spender) > 0:
 		u.Told = true
 		u.Bytes = e.Bytes

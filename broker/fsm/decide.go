@@ -31,12 +31,14 @@ type Outcome struct {
 // MaxAge is the maximum age in seconds of a signed message when it is submitted. Host reports may be older.
 const MaxAge statement.Seconds = 60
 
-// Decide returns the events that a command causes. It does not modify the state. Every event gets the later of the
-// state's and the command's time.
+// Decide returns the events that a command causes, without modifying the state. The events get the command's time, or
+// the state's time if that is later.
 //
-// A refusal is a *broker.Error. When the statement is authentic and fresh, a StatementRefused event comes with it, so
-// apply the events whatever the error is. Anything else (bad signatures, unknown signers, another deployment, stale,
-// Unavailable, past a daily budget) leaves no event. An error for which MustStop is true stops the broker.
+// The caller must apply the events even if there is an error, because refusing a recent, correctly signed message logs
+// a StatementRefused event. No event is logged for a bad signature, an unknown signer, another deployment's message, an
+// old message, an Unavailable error, or a signer who is over their daily budget.
+//
+// Refusals have the type *broker.Error. If MustStop is true for the error, the broker must stop.
 func Decide(s *State, c Command) (Decided, error) { return decide(s, c, (*transition).recheckRequests) }
 
 // Preview is a cheaper Decide for callers that only need to know whether a command would have any effect. For a policy
@@ -94,7 +96,9 @@ type transition struct {
 	chain  policy.Chain // the policy history, including any revision just adopted; see State.ChainFor
 	signer Signer       // the user who signed the message; set once it is authenticated
 	now    statement.Time
-	rules  int // the command's rules version: the current one, or the next if the command raises it
+	// The rules version under which this command is decided. It is the state's version, or one higher if this command
+	// raises the version.
+	rules  int
 	checks broker.ProposerChecks
 	starts []event.StartCheck
 	events []event.Event
@@ -177,7 +181,9 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 			return err
 		}
 		if EnrolsInPool(body) {
-			t.signer, _ = SignerOf(t.chain.Current(), body.Token) // so that a blocked workload cannot enrol hosts
+			// Treat the workload identity in the pool's token as the signer. The later check for blocked signers then
+			// keeps a blocked workload from enrolling hosts.
+			t.signer, _ = SignerOf(t.chain.Current(), body.Token)
 		}
 		return t.checkToken(body)
 	case statement.Report:
@@ -242,8 +248,8 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	case statement.Request:
 		return t.fileRequest(body, o, p)
 	case statement.Decision:
-		// The mobile approval server, which relays passkey signatures, must not be able to decline the revision that
-		// removes it.
+		// A passkey cannot decline a proposed revision. Passkeys sign through the mobile approval server, and a
+		// compromised server could otherwise decline the very revision that removes it.
 		if !o.Signers[0].ByPasskey() && t.declineProposal(body, p) {
 			return nil
 		}
@@ -333,7 +339,9 @@ func (t *transition) tick(leader *StateAt) (Outcome, error) {
 		(leader.Index == t.state.index && leader.Digest != t.state.Digest())) {
 		return Outcome{}, fmt.Errorf("at index %d: %w", leader.Index, ErrDiverged)
 	}
-	if t.state.announcedIsDue(t.now) { // the next Tick handles expiries, under the new policy
+	// If a delayed revision is due, adopt it and do nothing else. The next Tick handles the expiries, under the new
+	// policy.
+	if t.state.announcedIsDue(t.now) {
 		return t.adoptPolicy(Command{Proof: t.state.announced.Proof})
 	}
 
@@ -349,7 +357,8 @@ func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	}
 
 	last := broker.GrantID("")
-	// Skip duplicate and unsorted entries, so that the result is the same as with one Tick for each grant.
+	// Handle the scheduled grants whose hours the leader has checked. Skip entries that are repeated or not sorted by
+	// grant ID, so that one Tick with many grants gives the same result as one Tick for each.
 	for _, judged := range t.starts {
 		if last < judged.Grant {
 			t.startWithinHours(judged)
@@ -364,7 +373,8 @@ func (t *transition) recordDue(r *Request) {
 	switch {
 	case t.isEnded[r]:
 	case r.Grant == nil && r.ScheduledEnd != 0 && t.now > r.ScheduledEnd:
-		// Hosts and older clients go by the signed expiry, and learn of an earlier end only if it has a reason.
+		// The request expires before the expiry time that was signed. Include a reason, because hosts and older clients
+		// learn of such an early end only if the event has one.
 		why := t.reasonFor(broker.Refuse(broker.Expired, "window-over", r.ID, r.ScheduledEnd, r.Body.Role))
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 	case r.Grant == nil:
@@ -383,7 +393,9 @@ func (t *transition) startGrant(r *Request) {
 		return
 	}
 	if t.chain.Current().Roles[r.Body.Role].Hours != nil {
-		return // startWithinHours starts the grant, once the leader has checked the role's hours
+		// The role is limited to certain hours, which only the leader can check. startWithinHours starts the grant once
+		// that check is done.
+		return
 	}
 	t.addEvent(&event.GrantStarted{Grant: r.Grant.ID})
 }
@@ -408,9 +420,11 @@ func (t *transition) checkStart(r *Request) error {
 	return t.checkAskedWithCode(checked)
 }
 
-// startWithinHours starts or revokes a scheduled grant whose role is limited to certain hours, according to the
-// leader's check. It skips a grant that is not yet due, has ended or has already started. It also skips a grant if the
-// leader's check is empty, because the audit log could not explain the result.
+// startWithinHours handles a scheduled grant whose role is limited to certain hours. It starts the grant if the leader
+// found the start time to be within those hours, and revokes it otherwise.
+//
+// It skips a grant that is not yet due, has ended or has already started. It also skips a grant if the leader's result
+// is empty, because the event would then not show why the grant was started or revoked.
 func (t *transition) startWithinHours(judged event.StartCheck) {
 	r := t.state.requests[judged.Grant.Stem()]
 	if r == nil || r.Grant == nil || !r.Waiting || r.ClosedAt != 0 || t.now < r.Grant.From || t.now >= r.Grant.Until ||

@@ -50,7 +50,9 @@ func (s *State) DigestLater() func() statement.Hash {
 
 	return func() statement.Hash {
 		for _, hash := range []laterHash{removed, breakglass, dropped, subjects, spendings} {
-			hash() // hash even an empty map, to release the map's queued changes
+			// Run these hashes even if their maps are empty and so not part of the digest. Each holds a list of changes
+			// in memory until it has run.
+			hash()
 		}
 		return digestOf(parts)
 	}
@@ -62,7 +64,7 @@ type laterHash func() statement.Hash
 // MarshalText computes the hash and encodes it like a statement.Hash.
 func (h laterHash) MarshalText() ([]byte, error) { return h().MarshalText() }
 
-// digestOf returns the hash of a value's only valid encoding.
+// digestOf returns the SHA-256 hash of a value's deterministic JSON encoding.
 func digestOf(value any) statement.Hash {
 	whole := sha256.New()
 	if err := json.MarshalWrite(whole, value, json.Deterministic(true)); err != nil {

@@ -23,7 +23,8 @@ func (s *digestMap[K]) Set(key K, value any) {
 		s.changed = map[K]any{}
 	}
 	s.changed[key] = value
-	// Nothing has been hashed yet, as during a replay of the audit log, so the deletion need not be remembered.
+	// A deletion is queued only to remove the key's old hash. If no digest has been requested yet, as during a replay
+	// of the audit log, there is no old hash, so just forget the key.
 	if value == nil && s.newest == nil {
 		delete(s.changed, key)
 	}

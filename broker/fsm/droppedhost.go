@@ -18,8 +18,9 @@ type droppedHost struct {
 	At       statement.Time `json:"at"`
 }
 
-// These constants limit how long dropped hosts are remembered, and how many. A host is remembered for longer than its
-// token can be valid. If it is forgotten early because too many others were dropped, it needs a new token.
+// Brokers remember a host that was dropped from its pool, so that it can rejoin with its old token. droppedHostKept is
+// longer than any such token can be valid. Beyond maxDroppedHosts, the oldest hosts are forgotten early, and need a new
+// token to rejoin.
 const (
 	droppedHostKept = statement.MaxPoolToken + broker.MaxAhead
 	maxDroppedHosts = 10_000

@@ -97,7 +97,7 @@ func (t *transition) endRequest(r *Request, by statement.Person, why broker.Reas
 	case r.StateAt(t.now) == broker.StatePending:
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 	default:
-		return // the request or grant has already expired, which a Tick must still log
+		return // The request or grant has already expired. Do not mark it as ended, because a Tick must still log the expiry.
 	}
 	t.isEnded[r] = true
 }

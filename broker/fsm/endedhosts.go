@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EndedHosts lists the hosts that reported the end of a grant. It is encoded as one list, sorted by name. In memory it
-// is split into non-empty parts, because a label-based grant may have a hundred thousand hosts and each report makes a
-// modified copy. It is read-only.
+// EndedHosts lists the hosts that have reported the end of a grant, sorted by name. It is immutable, so each new report
+// makes a copy. A grant by label can have a hundred thousand hosts, so the list is split into non-empty parts, and only
+// the changed part is copied. In JSON it is one flat list.
 type EndedHosts [][]broker.EndedOn
 
 const endedPerPart = 256

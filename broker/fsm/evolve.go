@@ -396,7 +396,9 @@ func (s *State) reportHost(e *event.HostReported) {
 	h.SeenAt = e.At
 	if s.Rules() >= feature.HostRevisions {
 		h.Revision = report.Policy.Revision
-		h.RekeyedIndex = old.LastRekey() // otherwise each later report would look like a key change
+		// Store the index of a key change from before rules version 7. While it is unset, LastRekey falls back to the
+		// host's latest report, so every report would look like a key change.
+		h.RekeyedIndex = old.LastRekey()
 	}
 
 	last := broker.LastReport{Index: e.Index, At: min(report.At, e.At), Items: len(report.Items)}

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// extendedKept is how much longer an expired grant is kept while one of its extensions is still in the state. Hosts
-// report a session under the grant in which it began, so that ID must still lead to the active extension. No session
-// lasts longer than this.
+// extendedKept is how much longer an expired grant stays in the state if one of its extensions is still there. A
+// session continues under an extension, but hosts keep reporting it with the original grant's ID. Brokers need the
+// original grant to get from that ID to the active extension. The value is the longest that a session can last.
 const extendedKept = 4 * policy.MaxWindow
 
-// maxExtendedKept limits how many expired grants of one holder are kept for their extensions. The oldest are dropped
-// first.
+// maxExtendedKept limits, for each user, how many expired grants stay in the state only because they were extended (see
+// extendedKept). The oldest are deleted first.
 const maxExtendedKept = 200
 
 // Extends maps each extension in the state to the request that it extends.
@@ -35,9 +35,9 @@ func (s *State) baseOf(r *Request) *Request {
 	return s.requests[broker.GrantID(r.Body.Extends).Stem()]
 }
 
-// keptForExtensions returns the requests that are past their retention time but must be kept because they have an
-// extension. Deleting the other old requests does not change the result, so it does not matter how often a broker
-// sweeps.
+// keptForExtensions returns the requests that are old enough to be deleted, but must stay because one of their
+// extensions is still in the state. The result is the same whether or not other old requests have been deleted yet.
+// Brokers therefore agree on it even if they run State.sweep at different times.
 func (s *State) keptForExtensions() map[*Request]bool {
 	if s.Rules() < feature.ExtensionTracking {
 		return nil
@@ -70,8 +70,9 @@ func (s *State) keptForExtensions() map[*Request]bool {
 	return kept
 }
 
-// continuations returns r if its grant is live, and otherwise the first live grant in each chain of its extensions.
-// Before rules version 8, it does not follow the extensions of a grant that has ended.
+// continuations returns the live grants under which r's access continues. If r's own grant is live, that is just r.
+// Otherwise it follows r's extensions, and their extensions, and returns the first live grant on each path. Before
+// rules version 8, extensions are not followed.
 func (t *transition) continuations(r *Request) (found []*Request) {
 	if r.live(t.now) {
 		return []*Request{r}

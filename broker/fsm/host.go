@@ -26,8 +26,8 @@ type EnrolledHost struct {
 	Last      statement.Hash     `json:"last"`     // payload hash of the last report
 	SeenAt    statement.Time     `json:"seen_at"`  // event time of the last report
 
-	// Revision is the policy revision that the host had when it signed its last report. It is set from rules version 7
-	// on, and is needed only for the state's digest.
+	// Revision is the policy revision that the host had when it signed its last report. No decision reads it, but it
+	// cannot be removed, because it is part of the state's digest from rules version 7 on.
 	Revision uint64 `json:"revision,omitzero"`
 	// RekeyedIndex is the index of the event that last changed the host's SSH keys. It is set from rules version 7 on;
 	// see LastRekey.
@@ -156,9 +156,10 @@ func (t *transition) enrolledBefore(b statement.Body) (*EnrolledHost, bool) {
 	return h, is && enrolled && h.Identity == e.Identity && h.Token == e.Token.Hash()
 }
 
-// checkToken refuses an enrolment unless a current operator or pool signed its token. A dropped host may reuse its old
-// token, which was verified when it enrolled, because the identity provider may since have gone down or rotated its
-// keys.
+// checkToken refuses an enrolment unless its token was signed by a current operator or pool.
+//
+// If a dropped pool host rejoins with its old token, the identity provider's signature is not checked again. It was
+// verified when the host first enrolled, and the provider may since have gone down or rotated its keys.
 func (t *transition) checkToken(e statement.Enrolment) error {
 	if t.state.returnsWithItsToken(e) {
 		_, err := hostverify.VerifyToken(t.chain, e.Token)

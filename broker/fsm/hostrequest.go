@@ -40,8 +40,8 @@ func (s *State) Asks() []Ask {
 	return slices.SortedFunc(maps.Values(s.asks), func(a, b Ask) int { return cmp.Compare(a.Code, b.Code) })
 }
 
-// putAsk stores a pim-ssh sudo request, unless there are too many or its code is in use. One host therefore cannot
-// replace another host's request.
+// putAsk stores a pim-ssh sudo request under its lookup code, unless there are too many requests. If the code is
+// already in use, the existing request stays, so that one host cannot overwrite another host's request.
 func (s *State) putAsk(e *event.HostReported, report statement.Report) {
 	ask := Ask{report.Asked.Code, e.Host, report.Account, min(report.At, e.At), e.Index}
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, old Ask) bool { return !old.open(s.now) })

@@ -9,10 +9,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// From rules version 6, these constants limit how many withdrawn, returned or revoked requests one user can have. Such a
-// request stays in the state until it would have expired, and is sent to its hosts again whenever they connect.
-// Requests scheduled more than a week ahead can stay for up to a year, so they are counted separately and never block a
-// request for immediate access.
+// These constants limit how many withdrawn, returned or revoked requests one user can have in the state, from rules
+// version 6 on. A limit is needed because each such request is kept until its original expiry, and is sent to its hosts
+// whenever they connect.
+//
+// MaxEndedAhead is a separate limit for requests that were scheduled more than a week ahead. Those can be kept for up
+// to a year, and must not keep the user from requesting immediate access.
 const (
 	MaxEnded      = 2000
 	MaxEndedAhead = 200
@@ -47,8 +49,9 @@ func (s *State) countEnded(r *Request, change int) {
 	}
 }
 
-// checkEndedCount refuses a request if the state holds too many of the user's ended requests. Emergency roles are
-// exempt, because checkOpenReviews limits them.
+// checkEndedCount refuses a new request if the state holds too many of the user's withdrawn, returned or revoked
+// requests (see MaxEnded). Requests for emergency roles are exempt, because they have their own limit in
+// checkOpenReviews.
 func (t *transition) checkEndedCount(r statement.Request, role policy.Role) error {
 	key := endedKeyOf(r, t.signer)
 	if ended := t.state.endedBy[key]; t.rules >= feature.EndedRequestLimit && !role.Emergency && ended >= key.limit() &&
@@ -58,7 +61,8 @@ func (t *transition) checkEndedCount(r statement.Request, role policy.Role) erro
 	return nil
 }
 
-// keptEnded counts the ended requests for key, excluding those that the next sweep will delete.
+// keptEnded counts one user's requests that were ended early. It leaves out those that are due for deletion, but that
+// State.sweep has not deleted yet.
 func (s *State) keptEnded(key endedKey, now statement.Time) (kept int) {
 	if now <= s.sweepAt {
 		return s.endedBy[key]

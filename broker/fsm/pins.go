@@ -9,11 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A revision that retires an operator's key lists ("pins") the enrolments and removals that the key has signed. Clients
-// trust only the pinned messages, so the key must sign no further enrolments or removals once the list is drawn up.
+// When a revision removes an operator's key, it lists the hashes of the host enrolments and removals that the key has
+// signed. These hashes are called pins (policy.Pin), and clients trust no other message from that key. The checks in
+// this file keep the list complete, because the key could sign more messages after the list was made.
 
-// isAboutToPin reports whether the delayed revision retires the key that signed a message. That revision's pins would
-// not include the message, so nobody would trust the message afterwards.
+// isAboutToPin reports whether a message was signed by an operator's key that the waiting revision will remove. That
+// revision already contains the final list of the key's valid messages. A new message is not on the list, so nobody
+// would trust it once the revision takes effect.
 func (s *State) isAboutToPin(signed statement.Proof) bool {
 	if s.announced == nil {
 		return false
@@ -26,8 +28,9 @@ func (s *State) isAboutToPin(signed statement.Proof) bool {
 	return isRetired
 }
 
-// pinsOfSigner reports whether a revision retires the key that signed a message, and returns the revision's pins for
-// that key.
+// pinsOfSigner looks up the key that signed a message in a revision's Pins, and returns the hashes of the messages that
+// stay valid for that key. isRetired is true if the key is listed there and the revision no longer accepts its
+// signature as an operator's.
 func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.Pin, isRetired bool) {
 	opened, err := statement.Open(signed)
 	if err != nil {
@@ -37,9 +40,12 @@ func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.
 	return pins, hasPins && !next.AcceptsOperator(opened.Signers[0])
 }
 
-// checkPins refuses a new revision whose pins omit a host enrolment or removal from the last minute. The steward's
-// client has just checked older enrolments and removals. Brokers must not repeat that check, because after a restore
-// they have to accept revisions that are newer than their list of hosts.
+// checkPins checks a revision that removes an operator's key. The revision must list (pin) each host enrolment and
+// removal that the key authorised in the last minute.
+//
+// Older messages are left to the steward's client, which has just checked them. Brokers must not check those: after a
+// restore their list of hosts can be out of date, and they must still accept the revisions that were signed after the
+// backup.
 func (t *transition) checkPins(next *policy.Document, hash statement.Hash) error {
 	isWaiting := t.state.announced != nil && t.state.announced.Proof.Hash() == hash
 	if t.rules < feature.OutdatedPinCheck || len(next.Pins) == 0 || isWaiting {

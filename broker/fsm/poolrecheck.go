@@ -43,9 +43,9 @@ func poolRulesOf(doc *policy.Document) statement.Hash {
 	return digestOf([]any{doc.Pools, doc.Machines, doc.Issuers})
 }
 
-// unaffectedHosts returns a predicate that reports whether a pool host can skip being checked again. The predicate is
-// true only if poolenrol.CheckMember is certain to admit the host under the next revision, so it must cover everything
-// that CheckMember reads from a policy.
+// unaffectedHosts returns a function that reports whether the next revision is certain to keep a host in its pool. Such
+// a host can skip the full check in poolenrol.CheckMember. For this shortcut to be safe, it must compare every policy
+// setting that CheckMember reads.
 func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.PoolName) func(*EnrolledHost) bool {
 	old := chain.Current().Pools[name]
 	pool, listed := next.Pools[name]

@@ -17,9 +17,11 @@ const (
 	maxProposals = 16
 )
 
-// Proposal is the next policy revision while it collects signatures. Only one is open at a time, so honest brokers
-// never ask stewards to sign two revisions with the same number. The state keeps the hashes of closed proposals until
-// the next revision is adopted, because otherwise anybody who can read the audit log could submit them again.
+// Proposal is the next policy revision while it collects the stewards' signatures. Only one proposal is open at a time,
+// so honest brokers never ask stewards to sign two revisions with the same number.
+//
+// The hash of a closed proposal stays in the state until the next revision is adopted. The signed proposal is in the
+// audit log, so any reader of the log could otherwise reopen it by submitting it again.
 type Proposal struct {
 	Hash  statement.Hash   `json:"hash"`
 	By    statement.Person `json:"by"`
@@ -84,8 +86,9 @@ func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error)
 	return outcomeOf(p.Hash(), t.events), nil
 }
 
-// countingSignatures reduces a proof to the first signature of each steward and custodian, so that nobody with many
-// keys can fill it up. It also returns the stewards, in signing order. It refuses blocked and unknown keys.
+// countingSignatures returns the revision with only one signature from each steward and custodian, and the stewards in
+// the order in which they signed. A revision can carry only a limited number of signatures, and one signer with many
+// keys could otherwise use them all up. A signature by a blocked or unknown key is an error.
 func (t *transition) countingSignatures(next *policy.Document, p statement.Proof) (statement.Proof, []statement.Person, error) {
 	counting := statement.Proof{Payload: p.Payload}
 	var stewards []statement.Person

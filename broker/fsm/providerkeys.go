@@ -16,8 +16,9 @@ import (
 // providerKeys holds the signing keys fetched from one identity provider's key URL.
 type providerKeys struct {
 	Listed policy.KeySet `json:"listed"`
-	// Withdrawn holds keys that the provider no longer publishes, or that came from its previous URL. They verify the
-	// ID tokens of grants that were open at the last change, and are never used for new messages.
+	// Withdrawn holds old keys that the provider no longer publishes, or that came from its previous URL. They are kept
+	// so that grants which were open when the keys last changed can still be verified. They are never used for new
+	// messages.
 	Withdrawn []idtoken.Key `json:"withdrawn,omitempty"`
 	Index     uint64        `json:"index"` // index of the last ProviderKeysChanged event
 }
@@ -148,9 +149,9 @@ func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken
 	return slices.DeleteFunc(keys, func(key idtoken.Key) bool { return !used[key] })
 }
 
-// providersUnder returns the provider keys to keep under the next revision: those from the URLs that it still names. If
-// the revision changes a provider's URL or CA, the keys that open grants need are carried over as withdrawn keys, as
-// they are on hosts.
+// providersUnder returns the identity provider keys to keep once the next revision is adopted. Keys from a URL that the
+// revision no longer names are dropped. But if a provider only has a new URL or CA, the old keys that open grants still
+// need move to its Withdrawn list. Hosts do the same.
 func (s *State) providersUnder(next *policy.Document) []providerKeys {
 	named := KeySources(next)
 	all := slices.DeleteFunc(slices.Clone(s.providers), func(keys providerKeys) bool { return !named[keys.Listed.From] })

@@ -27,7 +27,8 @@ func (t *transition) hintFor(err error) *string {
 	return &hint
 }
 
-// codesOnly drops the texts of a reason and of its causes.
+// codesOnly removes free text from a refusal's reason, so that only codes are logged. A reason without a code gets the
+// code "other", and a cause without a code is dropped.
 func codesOnly(r broker.Reason) broker.Reason {
 	switch {
 	case r.Code == "":

@@ -14,8 +14,8 @@ import (
 // recheckRequests checks all live grants, pending requests and pool hosts against the newly adopted policy.
 func (t *transition) recheckRequests(by statement.Hash) {
 	stems := slices.Sorted(maps.Keys(t.state.requests))
-	// Go in order of submission, because a grant must be ended before the same revision can approve the grant's
-	// extension.
+	// Check the requests in order of submission, so that each grant comes before its extensions. If this revision
+	// revokes a grant, the grant's pending extension is then ended before it can be approved.
 	if t.rules >= feature.EndingExtensions {
 		slices.SortFunc(stems, func(a, b broker.Stem) int { return compareFiled(*t.state.requests[a], *t.state.requests[b]) })
 	}
@@ -66,9 +66,11 @@ func needsProposerChecks(role policy.Role) bool {
 	return len(role.Networks) > 0 || role.Hours != nil || role.Hook != nil || role.Factors.Approve == policy.TOTP
 }
 
-// recheckPending ends a pending request that the new policy no longer allows, and grants one that now has enough
-// approvals. It does not grant if the role has conditions that only the leader can check, because nobody has checked
-// them under this policy. Such a request needs another decision, or must be made again.
+// recheckPending checks a pending request against the new policy. It ends the request if the policy no longer allows
+// it, and grants it if it now has enough approvals.
+//
+// It never grants a role with conditions that only the leader can check, such as networks, hours or a hook, because
+// those have not been checked under the new policy. Such a request needs one more approval, or must be made again.
 func (t *transition) recheckPending(r *Request, by statement.Hash) {
 	checked, err := broker.CheckDossier(t.chain, r.Dossier)
 	// End the request for good, so that undoing the revision does not bring the request back.

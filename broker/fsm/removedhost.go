@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RemovedHost is a machine that was a host until an operator removed it. It is kept as long as it could still use its
-// token or start something under an earlier grant. Read only.
+// RemovedHost records a host that an operator has removed. It stays in the state for as long as the machine could still
+// enrol with its old token, or start a session under a grant from before the removal. It is read-only.
 type RemovedHost struct {
 	Name    statement.HostName `json:"name"`  // another machine may have this name by now
 	Index   uint64             `json:"index"` // index of the HostRemoved event
@@ -106,8 +106,8 @@ func (s *State) removeHost(e *event.HostRemoved) {
 
 	token := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](h.Enrolment).Token)
 	until := max(e.At.Add(removedHostKept), min(token.Expires, token.NotAfter))
-	// Do not use RequestsAt here. It selects different requests, and a released rules version must not change its
-	// behaviour.
+	// Keep the removal until every request that selects this host is over. RequestsAt looks like a simpler way to find
+	// them, but it selects different requests, and the behaviour of a released rules version must not change.
 	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) {
 		r := s.requests[stem]
 		widest := r.widestGrant(s.chain.Current())

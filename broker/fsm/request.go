@@ -30,7 +30,8 @@ type Request struct {
 	// ApprovedWithCode lists the decisions whose approver gave a TOTP code with the decision, or shortly before.
 	ApprovedWithCode []statement.Hash `json:"proved,omitempty"`
 	EndedOn          EndedHosts       `json:"ended_on,omitempty"` // hosts that reported the grant's end
-	// WindowOver is when the window ends, if it has started while the request is still pending; see updateWindowOver.
+	// WindowOver is set if the request has the role's approvals, but brokers are still waiting for TOTP codes or a
+	// hook's extra approvals. It is when the grant would end; see updateWindowOver.
 	WindowOver  statement.Time     `json:"over,omitzero"`
 	Alerted     []policy.AlertRule `json:"alerted,omitempty"`     // alerts whose on_alert action has been applied
 	SignIn      *policy.SignIn     `json:"sign_in,omitzero"`      // the requester's SSO login, without groups
@@ -43,18 +44,19 @@ type Request struct {
 	approvals []approval        // in the order filed
 }
 
-// Asker returns who signed the request.
+// Asker returns the requester, with their SSO login if the request had one.
 func (r Request) Asker() Signer { return Signer{r.Body.Person, r.SignIn} }
 
-// Issued is one certificate that may be signed. Its serial number is the index of its event.
+// Issued records that brokers may sign an SSH certificate for Key. The certificate's serial number is the audit log
+// index of the CertificateIssued event.
 type Issued struct {
 	Key    statement.Key `json:"key"`
 	Serial uint64        `json:"serial"`
 }
 
-// updateWindowOver sets WindowOver, the time at which a still pending request runs out of window. The window starts as
-// soon as the quorum that hosts check is complete, even if brokers are still waiting for TOTP codes or a hook's extra
-// approvals. The request expires when that window ends.
+// updateWindowOver sets WindowOver for a pending request. A grant's window is computed from the signed messages alone,
+// so it starts as soon as the role's quorum is complete. Brokers may still keep the request pending, to wait for TOTP
+// codes or a hook's extra approvals. If the window ends in the meantime, the request expires.
 func (s *State) updateWindowOver(r *Request) {
 	r.WindowOver = 0
 	if g, err := broker.Prove(s.chain, r.Dossier); err == nil {
@@ -76,8 +78,9 @@ func (s *State) updateSignInsEnd(r *Request) {
 	}
 }
 
-// updateScheduledEnd notes when the window of a scheduled request would end, if that is before its signed expiry. An
-// approval after that would open the whole window at a time that nobody requested.
+// updateScheduledEnd makes a pending scheduled request expire at the end of its requested window, if that is before its
+// signed expiry. Otherwise a request for 10:00 to 11:00 could be approved at 15:00, and would give an hour of access at
+// a time that nobody requested.
 func (s *State) updateScheduledEnd(r *Request) {
 	end := r.Body.At.Add(r.Body.Duration)
 	if s.Rules() >= feature.ExpiringScheduled && r.Grant == nil && r.Body.At != 0 && r.Body.Extends == "" && end < r.Body.Expires {
@@ -298,8 +301,8 @@ func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
 	return key
 }
 
-// raiseRules switches to a new rules version. It recomputes the keys and scheduled ends of pending requests, because
-// both depend on the version.
+// raiseRules switches to a new rules version. It rebuilds the index that detects duplicate requests, and recomputes
+// each pending request's ScheduledEnd, because both depend on the version.
 func (s *State) raiseRules(rules int) {
 	s.cluster.Rules = rules
 	pending := slices.Collect(maps.Values(s.pending))

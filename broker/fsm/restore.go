@@ -38,9 +38,12 @@ func (e *Epoch) matchesProof() bool {
 		e.Index == body.Size
 }
 
-// beginEpoch handles the first command on restored disks. The audit log must end exactly where the signed restore
-// message says. Otherwise the command is refused without an event, so a restore cannot be replayed. Time continues from
-// the operator's clock, because a wrong clock on the brokers may be the reason for the restore.
+// beginEpoch handles an operator's signed restore message, which is the first command after a restore from a backup.
+// The message states the length of the restored audit log. If the log has any other length, the command is refused
+// without an event, so the message cannot be used again later.
+//
+// The state's time is reset to the operator's clock, because a wrong clock on the brokers may be the reason for the
+// restore.
 func (t *transition) beginEpoch(c Command) (Outcome, error) {
 	o, err := statement.Open(c.Proof)
 	if err != nil {
@@ -89,8 +92,8 @@ func (t *transition) endAll(r statement.Restore) {
 	}
 }
 
-// checkEpoch refuses a message that was signed before the latest restore, because it was meant for brokers whose audit
-// log is lost.
+// checkEpoch refuses a message that was signed before the latest restore from a backup. The message was meant for the
+// brokers as they were before the restore, and the record of what they did with it may be lost.
 func (s *State) checkEpoch(h statement.Head) error {
 	if e := s.cluster.Epoch; e != nil && h.Created <= e.Begun {
 		return broker.Refuse(broker.Denied, "statement-before-restore", h.Kind, h.Created, e.Begun)
@@ -98,9 +101,9 @@ func (s *State) checkEpoch(h statement.Head) error {
 	return nil
 }
 
-// CheckAfterRestore refuses an SSO session or a CI job's token from before the latest restore, because its subject may
-// have been blocked after the backup was taken. Only brokers know of blocked subjects, whereas hosts remember blocked
-// keys.
+// CheckAfterRestore refuses an SSO session or a CI job's token from before the latest restore. The user or job may have
+// been blocked after the backup was taken, and the restore would have lost that block. Blocked keys need no such rule,
+// because hosts remember them too. Blocked SSO subjects are known only to the brokers.
 func (s *State) CheckAfterRestore(signer Signer, kind statement.Kind) error {
 	switch {
 	case s.Rules() < feature.RestoreEndsSSO || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun:
@@ -143,7 +146,7 @@ func (s *State) beginEpoch(e *event.EpochBegun) {
 
 	clear(s.asks)
 	s.limitUnblockTimes()
-	s.announced = nil       // the revision's delay was measured with a clock that may have been wrong
+	s.announced = nil       // drop any waiting revision: the clock that timed its delay may have been wrong
 	s.setProposalProof(nil) // the proposal may have been declined since the backup
 
 	s.raiseRules(e.Rules)

@@ -65,7 +65,8 @@ type personRole struct {
 	role   statement.RoleName
 }
 
-// Renewals returns the requests to extend eligibility that no policy revision has answered yet, oldest first.
+// Renewals returns users' open requests to stay eligible for a role for longer, oldest first. Such a request is open
+// until a policy revision extends or removes the eligibility.
 func (s *State) Renewals() []broker.Renewal {
 	return slices.SortedFunc(maps.Values(s.renewals), func(a, b broker.Renewal) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Person, b.Person), cmp.Compare(a.Role, b.Role))
@@ -135,7 +136,8 @@ func (t *transition) askRenewal(b statement.Renewal, p statement.Proof) error {
 	return nil
 }
 
-// dropAnsweredRenewals drops the renewals that a new policy has answered or made pointless.
+// dropAnsweredRenewals deletes the requests for longer eligibility that the new policy has settled: the user is now
+// eligible for long enough, or is no longer eligible at all.
 func (s *State) dropAnsweredRenewals() {
 	doc := s.chain.Current()
 	for key, r := range s.renewals {

@@ -36,7 +36,9 @@ func hasNewName(b statement.Body) bool {
 	case statement.Drill:
 		names = append(names, b.Custodians...)
 	case statement.Report:
-		for _, item := range b.Items { // b.Custodians would omit the custodians of a drill
+		// Parse the custodians' names from the items. The Custodians method cannot be used, because it returns nothing
+		// for the report of a drill.
+		for _, item := range b.Items {
 			if custodian, is := strings.CutPrefix(item, statement.ItemCustodian); is && b.What.Entry() {
 				name, _, _ := strings.Cut(custodian, ": ")
 				names = append(names, statement.Person(name))

@@ -15,9 +15,11 @@ type Signer struct {
 	SignIn *policy.SignIn // nil if the message has no ID token
 }
 
-// Holder is the identity against which limits are counted: a user with a listed key, a workload with all its jobs, or
-// an SSO subject under any name. A listed user's SSO-only login is a separate Holder, so the identity provider cannot
-// use up that user's limits.
+// Holder is the identity to which per-user limits apply. There is one Holder for each user who signs with a key from
+// the policy, one for all jobs of a workload identity, and one for each SSO subject, whatever its current name.
+//
+// A user in the policy who signs with only an SSO login counts as that SSO subject. The identity provider therefore
+// cannot use up the limits that apply to the user's own keys.
 type Holder string
 
 func subjectHolder(issuer statement.IssuerName, subject string) Holder {
@@ -58,8 +60,9 @@ func (s Signer) is(other Signer) bool {
 	return s.Holder() == other.Holder() && s.JobKey() == other.JobKey()
 }
 
-// Owns reports whether s may see and end the other signer's requests as its own. A user's listed key also owns the
-// requests made in their name through SSO alone, but not the other way round.
+// Owns reports whether s may see and end the other signer's requests as its own. A user who signs with a key from the
+// policy also owns the requests that they made with only an SSO login. An SSO login alone does not own the requests
+// that were made with the key.
 func (s Signer) Owns(other Signer) bool {
 	return s.is(other) || (s.Listed() && s.Person == other.Person && !other.isMachine())
 }
@@ -133,9 +136,11 @@ func (s *State) signInOf(h statement.Head, p statement.Proof) *policy.SignIn {
 	return signer.SignIn
 }
 
-// needsRules6 reports whether brokers of release 0.2.0 cannot read a message. Before rules version 6 the cluster may include
-// such brokers, so the message is refused without an event. User names with an @ need no check of their own, because
-// they always come with an ID token.
+// needsRules6 reports whether a message is too new for brokers of release 0.2.0, which a cluster may include before
+// rules version 6. Newer brokers must then also refuse the message without logging an event.
+//
+// Names of SSO users, such as zoe@corp, are too new as well. They need no separate check, because their messages always
+// carry an ID token, which is detected here.
 func needsRules6(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Drill, statement.SubjectBlock, statement.Archive:

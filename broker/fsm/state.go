@@ -17,11 +17,13 @@ const Retention statement.Seconds = 60 * 60
 // State holds everything that brokers need for their decisions, computed from the events of the audit log. Only Evolve
 // changes it. It is not safe for concurrent use: the owner must lock out readers while it changes.
 type State struct {
-	index        uint64
-	now          statement.Time
-	chain        policy.Chain
-	adopted      []uint64 // adopted[i] is the index of the event that adopted revision i+1
-	forked       uint64   // the newest revision number if two policies were signed with it, otherwise 0
+	index   uint64
+	now     statement.Time
+	chain   policy.Chain
+	adopted []uint64 // adopted[i] is the index of the event that adopted revision i+1
+	// If two different revisions were signed with the newest revision number (a fork), this is that number. Otherwise
+	// it is 0.
+	forked       uint64
 	requests     map[broker.Stem]*Request
 	hosts        hostTable
 	outcomes     map[statement.Hash]*firstOutcome
@@ -75,7 +77,7 @@ type State struct {
 	spendingSums       digestMap[event.Spender]
 }
 
-// firstOutcome is the outcome that a statement had when it was first decided.
+// firstOutcome is the stored reply to a signed message, so that a retry of the message gets the same reply.
 type firstOutcome struct {
 	Hash    statement.Hash `json:"hash"`
 	At      statement.Time `json:"at"`

@@ -16,7 +16,8 @@ func (t *transition) checkCode(kind policy.FactorKind, fresh statement.Seconds, 
 
 	f := t.state.factors[person]
 	switch {
-	// Refuse a key that the policy does not list, even if the user recently sent a correct code with a listed key.
+	// TOTP works only together with a key that the policy lists. Check that first, so that an SSO-only login cannot
+	// benefit from a code that the user recently sent with their listed key.
 	case !t.signer.Listed():
 		return broker.Refuse(broker.Denied, "code-needs-listed-key", person)
 	case f == nil || len(f.Sealed) == 0:
@@ -31,7 +32,8 @@ func (t *transition) checkCode(kind policy.FactorKind, fresh statement.Seconds, 
 	return t.checkCodeOf(f, t.checks.Code, "code-wrong")
 }
 
-// checkCodeOf refuses a code that was checked with another seed, is wrong, or was used before.
+// checkCodeOf acts on the leader's check of a TOTP code. It refuses the code if it was wrong or has been used before,
+// or if the leader checked it against a secret that has since been replaced.
 func (t *transition) checkCodeOf(f *factor, judged *broker.CodeCheck, wrong broker.Code) error {
 	checkedBeforeReseal := judged != nil && !f.Was.IsZero() && judged.Seed == f.Was
 	if err := t.checkSeed(judged, f.Sealed); err != nil && !checkedBeforeReseal {
@@ -80,8 +82,8 @@ type factor struct {
 	Failures    int              `json:"failures,omitzero"`  // wrong codes since the last right one
 	LockedUntil statement.Time   `json:"locked_until,omitzero"`
 	Proved      statement.Time   `json:"proved,omitzero"` // when a correct code was last accepted
-	// Was is the hash that Sealed had before the seed was last re-encrypted. It is kept because the leader may have
-	// checked a code against the old ciphertext just before the change.
+	// Was is the hash of Sealed before it was last re-encrypted. The leader's check of a code identifies the seed by
+	// that hash. Keeping the old hash lets a check from just before the re-encryption still count.
 	Was statement.Hash `json:"was,omitzero"`
 }
 
@@ -184,8 +186,8 @@ func (s *State) enrolFactor(e *event.FactorEnrolled) {
 // resetFactor deletes a user's TOTP seed and their count of wrong codes.
 func (s *State) resetFactor(e *event.FactorReset) { s.putFactor(&factor{Person: e.Of, At: e.At}) }
 
-// recordCodeAttempt records a successful or failed TOTP attempt. A correct code that was used before counts as neither,
-// because anyone who saw it could replay it.
+// recordCodeAttempt records a successful or failed TOTP attempt. A correct code that was used before is ignored,
+// because anyone who saw the code could send it again. That must neither reset the count of failures nor add to it.
 func (s *State) recordCodeAttempt(person statement.Person, code *broker.CodeCheck) {
 	before := s.factors[person]
 	if before == nil || code == nil || (code.Right && before.used(*code)) {

@@ -6,12 +6,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An unblock lets an SSO subject log in again, but its old sessions stay invalid, because they may have been stolen.
-// The cutoff is the time of the unblock, not of the block, because the identity provider keeps issuing tokens while the
-// subject is blocked.
+// When an SSO user is unblocked, they must log in again. Their earlier sessions stay invalid, because they may have
+// been stolen. That includes sessions that began during the block, because the identity provider keeps issuing tokens
+// to a user whom pim-ssh has blocked.
 //
-// There is no margin for clock skew. A margin would keep the user out for that long after every mistaken block, and a
-// thief who can authenticate seconds before the unblock can also do so afterwards.
+// A session is valid if it began after the unblock, with no safety margin for clock skew. A margin would keep the user
+// waiting after every mistaken block. It would also not stop a thief: one who can log in seconds before the unblock can
+// do so afterwards too.
 
 // noteUnblock records the time of an unblock, which invalidates the existing SSO sessions of the subject or workload
 // identity. Only stewards can make this map grow, so it is never pruned.
@@ -21,8 +22,8 @@ func (s *State) noteUnblock(holder Holder) {
 	}
 }
 
-// limitUnblockTimes caps the times of unblocks after a restore has set the clock back. An unblock dated in the future
-// would refuse new logins too.
+// limitUnblockTimes moves unblock times that lie in the future back to now. They can occur when a restore sets the
+// clock back. Logins from before an unblock are refused, so a future time would make even new logins fail.
 func (s *State) limitUnblockTimes() {
 	for holder, at := range s.unblockedAt {
 		s.unblockedAt[holder] = min(at, s.now)
@@ -43,8 +44,9 @@ func (s *State) checkAfterUnblock(signer Signer) error {
 	return nil
 }
 
-// checkSignerSubject applies CheckSubjectNotBlocked to the signer of the current message. As an exception, a dropped
-// pool host may rejoin after an unblock with its old token, because a block does not remove hosts from a pool.
+// checkSignerSubject refuses the current message if its signer's SSO subject or workload identity is blocked, or if its
+// token was issued before an unblock. The second rule does not apply to a dropped pool host that rejoins with its old
+// token, because blocking a workload identity is not meant to remove its existing hosts.
 func (t *transition) checkSignerSubject(body statement.Body) error {
 	if e, is := body.(statement.Enrolment); is && t.state.returnsWithItsToken(e) {
 		return t.state.checkNoSubjectBlock(t.signer)

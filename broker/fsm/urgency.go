@@ -5,7 +5,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Urgency says in which emergencies a command still works.
+// Urgency says whether brokers still accept a command in each of two emergencies. The "reserve" below is space that
+// brokers set aside for when their disks are almost full.
 //
 //	          disks almost full                policy expired or forked
 //	Routine   no                               no
@@ -13,14 +14,15 @@ import (
 //	Notice    while half the reserve is left   yes
 //	Urgent    yes                              yes
 //
-// An admin still needs their grant in an emergency. Each step towards that grant is therefore Recovery: stewards renew
-// the policy, and then the admin role is requested and approved.
+// Recovery exists because an admin who holds their duty through a role needs a grant even in an emergency. It covers
+// each step towards that grant: stewards renew the policy, and then the admin role is requested and approved.
 type Urgency int
 
-// Routine is the zero value and the first to be refused, because an unknown command could lead to access.
+// The levels of Urgency. The zero value is Routine, which is refused in every emergency. That is the safe default for
+// an unclassified command, which could lead to access.
 const (
 	Routine  Urgency = iota // could lead to access
-	Recovery                // admins may need this command before they can send an Urgent command
+	Recovery                // helps an admin to get the grant that they need for Urgent commands
 	Notice                  // does not change access and may be frequent, like a host's report
 	Urgent                  // takes access away, changes the brokers, or frees disk space
 )
@@ -37,9 +39,10 @@ func (s *State) UrgencyOf(c Command) Urgency {
 	}
 }
 
-// urgency classifies a command by the emergencies in which it still works. The body is needed only for requests and
-// decisions. Decide uses this function too, so changing which signed messages work under an expired policy requires a
-// new rules version.
+// urgency returns the Urgency of a kind of command. The body is needed only for requests and decisions.
+//
+// Decide uses the result to choose which signed messages to accept while the policy is expired. A change to that choice
+// changes the events, and so needs a new rules version.
 func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
 	switch body := body.(type) {
 	case statement.Request:
@@ -62,7 +65,8 @@ func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
 	case ReportHost, DropHosts, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, WarnOfDisk,
 		SumRefusals, RaiseRules:
 		return Notice
-	case AdoptPolicy, SetProviderKeys, ResealFactors: // SetProviderKeys and ResealFactors keep approvers' SSO and TOTP working.
+	case AdoptPolicy, SetProviderKeys, ResealFactors:
+		// The last two keep SSO and TOTP working, which approvers may need in order to approve an admin role.
 		return Recovery
 	default:
 		return Routine

@@ -1,7 +1,11 @@
-// Package hostprivileges describes standing privileges, that is, who has privileged access to a host without a grant, in the
-// formats in which a host exports them. It also fits the changes that a grant left behind into a report.
+// Package hostprivileges defines the formats in which a host reports its standing privileges: the ways to get
+// privileged access without a grant, such as sudo rules and root's SSH keys. It also shortens the list of changes that
+// a grant left behind on a host, so that the list fits into a report.
 //
-// A Privilege becomes an item in the host's report, from which brokers raise alerts and `pim-ssh audit standing` prints
-// its table. A Host is the input of `pim-ssh policy draft`, and its methods say what sudo allows there. Package
-// pam/privileges collects both; this package reads no files and builds on every system. Read privilege.go first.
+// Each Privilege becomes one line of the host's report. Brokers raise alerts from those lines, and `pim-ssh audit
+// standing` prints them. The Host type is the input of `pim-ssh policy draft`, and its methods work out what sudo
+// allows on that host.
+//
+// Package pam/privileges collects the data. This package reads no files and builds on every system. Read privilege.go
+// first.
 package hostprivileges

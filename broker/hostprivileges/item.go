@@ -11,14 +11,15 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// A report holds each privilege as one line, an item:
+// These constants are the fixed markers in a host's report of its privileges. Each privilege is one line (an "item"),
+// in one of two forms:
 //
 //	KIND: SUBJECT: DETAIL[, void while this host enforces][; [seen ]since DAY][; used DAY]
 //	break-glass: SUBJECT: KIND: DETAIL…
 //
-// This format dates from 0.2.0 and must not change: audit logs contain it, and brokers of that release refuse a report
-// with other fields. Subject and detail contain untrusted text, such as key comments, shells and file names, so a mark
-// is recognised only at the position where the host writes it.
+// This format dates from release 0.2.0 and must not change: audit logs contain it, and brokers of that release refuse a
+// report with other fields. SUBJECT and DETAIL contain untrusted text, such as key comments, shells and file names,
+// which could imitate a marker. So a marker is recognised only at the position shown above.
 const (
 	breakGlassMark = "break-glass"
 	voidMark       = ", void while this host enforces"
@@ -52,7 +53,8 @@ func fromFields(what, subject, detail string) Privilege {
 	return p
 }
 
-// MarkedDetail returns Detail, followed by voidMark if the privilege is void.
+// MarkedDetail returns the Detail field. If p.Void is set, it appends a note that the privilege has no effect while the
+// host is in enforce mode.
 func (p Privilege) MarkedDetail() string {
 	if p.Void {
 		return p.Detail + voidMark
@@ -139,7 +141,8 @@ func Effective(items []string) []string {
 // privilegeOrder lists the most dangerous kinds of privilege, worst first.
 var privilegeOrder = []Kind{KindSudoRule, KindUID0, KindCloudAgent, KindKey, KindCA, KindLogin, KindSetuid, KindCapability, KindGroup}
 
-// WorstFirst sorts a report's items by severity, so that a truncated list keeps the worst. Void privileges come last.
+// WorstFirst sorts the lines of a privilege report with the most dangerous first, so that those survive if the list is
+// truncated. Privileges that enforce mode has disabled come last.
 func WorstFirst(items []string) []string {
 	rank := func(item string) int {
 		p := ParseItem(item)

@@ -2,8 +2,8 @@ package hostprivileges
 
 import "pim-ssh/broker/statement"
 
-// Residue holds the changes that a host found after a grant, before they are truncated to fit a report. Readers get
-// them back with statement.Report.LeftBehind.
+// Residue is the full list of changes that a host found left behind after a grant. The Items method shortens it to fit
+// into a report, and statement.Report.LeftBehind parses that report.
 type Residue struct {
 	Findings []string // each formatted by the Line function
 	Cleared  string   // why the grant cannot have caused the findings; empty if it may have

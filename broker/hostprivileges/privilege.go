@@ -24,7 +24,7 @@ const (
 	KindPassword   Kind = "password"
 	KindSetuid     Kind = "setuid"
 	KindCapability Kind = "capability"
-	KindAccepted   Kind = "accepted" // a finding that root accepts
+	KindAccepted   Kind = "accepted" // a doctor finding that the host's admin has marked as accepted
 	KindUnknown    Kind = "unknown"  // something could not be read, or the item has another form
 
 	KindCloudAgent    Kind = "cloud agent"          // lets a cloud's API run commands as root
@@ -36,8 +36,8 @@ type Privilege struct {
 	Kind       Kind
 	Subject    string // an account, a group or a path
 	Detail     string // human-readable description
-	Void       bool   // ineffective while the host enforces; only for a password or a sudo rule
-	BreakGlass bool   // belongs to the custodians, as the policy intends
+	Void       bool   // the password or sudo rule has no effect while the host is in enforce mode
+	BreakGlass bool   // the privilege is part of the break-glass access that the policy sets up
 
 	Since time.Time // when the file that grants the privilege last changed; zero if unknown
 	Seen  bool      // if true, the Since field is only when the host first noticed the privilege
@@ -69,8 +69,8 @@ func (p Privilege) RunAs() string {
 	return as
 }
 
-// MayBeIn reports whether a SudoPrivilege may come from a file under dir. False positives are possible, because the
-// rule's command can contain the same text.
+// MayBeIn reports whether a sudo rule may be defined in a sudoers file under dir. It only searches the Detail text for
+// the path, so a rule whose command contains ", in DIR/" also matches.
 func (p Privilege) MayBeIn(dir string) bool { return strings.Contains(p.Detail, inFile+dir+"/") }
 
 // KeyPrivilege returns the Privilege for a key in an account's authorized_keys file. The last argument says why the

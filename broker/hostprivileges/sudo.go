@@ -42,9 +42,11 @@ func (h Host) matchTarget(r SudoRule, run Run) Match {
 	return m
 }
 
-// Judge determines whether the rule h.Sudo[i] is certain to allow a sudo run without restrictions. The rule must list
-// run.Command. If the run is allowed, whyNot is empty, and the password result says whether sudo may ask for the
-// caller's own password. If there is any doubt, whyNot gives the reason.
+// Judge works out whether the sudoers rule h.Sudo[i] is certain to allow a sudo invocation, with no restrictions. The
+// rule must list run.Command.
+//
+// If the invocation might be refused or restricted, whyNot gives the reason. Otherwise whyNot is empty, and password
+// reports whether sudo may ask for the user's own password.
 func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	rule := h.Sudo[i]
 	limits := slices.DeleteFunc(slices.Clone(rule.Limits), func(limit string) bool {
@@ -80,8 +82,8 @@ func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	return password, ""
 }
 
-// narrowing describes what would restrict or prevent the run if r were the matching rule. It returns "" if nothing
-// would.
+// narrowing returns a message about the sudoers setting, such as noexec, that would restrict or prevent a sudo
+// invocation under the rule r. It returns "" if there is no such setting.
 func (h Host) narrowing(r SudoRule, run Run) string {
 	for _, option := range Confinements {
 		switch {
@@ -148,9 +150,11 @@ func (h Host) isOn(option, unset string, run Run) Match {
 	return m
 }
 
-// values returns the possible values of a Defaults option for a run. Per-command Defaults are applied last. Per-target
-// Defaults are applied either in file order or after the per-user ones, depending on the sudo implementation, so both
-// orders are tried.
+// values returns every value that a sudoers Defaults option could have for one sudo invocation.
+//
+// The result depends on the order in which sudo applies its Defaults lines. Lines for commands (Defaults!) always come
+// last. Some sudo implementations apply the lines for users (Defaults:) and for target accounts (Defaults>) in file
+// order, and others apply the lines for users first. Both orders are tried.
 func (h Host) values(option, unset string, run Run) []string {
 	var all []string
 	for _, passes := range [][]string{{":>", "!"}, {":", ">", "!"}} {

@@ -48,8 +48,8 @@ type Finding struct {
 	// WayPast marks a finding that reveals how to get privileges without a grant, so not every user may see it.
 	WayPast bool `json:"way_past,omitzero"`
 
-	// Issuer names an identity provider whose keys the host cannot fetch. That can delay only the grants that use this
-	// provider, so Refuses is empty.
+	// Issuer is set if the problem is that the host cannot fetch this identity provider's keys. Such a finding leaves
+	// the Refuses field empty, because at worst it delays the grants that use this provider.
 	Issuer statement.IssuerName `json:"issuer,omitzero"`
 }
 
@@ -115,8 +115,8 @@ func (f Finding) RefusesRole(role statement.RoleName) bool {
 	return len(f.Refuses) > 0 && (f.AllRoles || slices.Contains(f.Roles, role))
 }
 
-// IsAboutDisk reports whether the finding is about a full, read-only or hung disk and does not block grants. Lists of
-// hosts and requests still show such a finding's cause.
+// IsAboutDisk reports whether the finding is about a full, read-only or hung disk that does not block grants. Users are
+// shown such a finding in lists of hosts and requests, even though access still works.
 func (f Finding) IsAboutDisk() bool { return strings.HasPrefix(f.ID, "disk_") && len(f.Refuses) == 0 }
 
 // Refusal returns the first finding that blocks access, if there is one.

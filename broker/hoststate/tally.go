@@ -10,9 +10,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Tally is a host's signed claim that it had sent all its reports up to a certain time. The audit log alone cannot
-// distinguish an idle host from one whose latest reports are missing, so the host sends a tally with its status. A
-// broker can withhold a tally or show an older one, but cannot forge a newer one.
+// Tally is a host's signed message that says "at this time, I had sent all my reports". The host sends it with its
+// status. Without it, an auditor could not tell an idle host from a host whose latest reports are missing from the
+// audit log. A broker can withhold a Tally or show an older one, but cannot forge a newer one.
 type Tally struct {
 	// At is the last time when the host had no unsent reports. It is zero if that has not happened since the agent
 	// started.
@@ -24,8 +24,9 @@ type Tally struct {
 // TallyEvery is how often a host with no unsent reports signs a new Tally.
 const TallyEvery = 30 * time.Second
 
-// SignsTallies reports whether a version of pim-hostd signs a Tally of its reports. Hosts always sign their version in
-// their readiness reports, so a broker that withholds a host's Tally cannot claim that the host is too old to send one.
+// SignsTallies reports whether a version of pim-hostd is new enough to send a Tally. Auditors take the version from the
+// host's signed readiness report. A broker that withholds the Tally therefore cannot pretend that the host is too old
+// to send one.
 func SignsTallies(version string) bool { return !isBefore040(version) }
 
 // tallyKind is the message kind under which tallies are signed, so that a tally cannot pass for a report.

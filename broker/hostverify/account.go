@@ -45,8 +45,9 @@ type Reporter struct {
 	Retired statement.Time // when the host was removed or its name reused; zero if never
 	Last    uint64         // the last sequence number that was checked for gaps
 
-	// Reports holds the host's reports about the grant or session, and others with the same session IDs, in sequence
-	// order. For a break-glass session, it also includes all recordings made without a grant.
+	// Reports holds the host's reports about the audited grant or break-glass session, sorted by sequence number. It
+	// includes any other report that has the same session ID as one of those. For a break-glass session, it also
+	// includes the reports of all recordings that belong to no grant.
 	Reports []Report
 }
 
@@ -56,9 +57,11 @@ type Gap struct {
 	First, Last uint64 // the numbers of the missing reports, if they are known
 }
 
-// Account checks that the hosts' reports about a grant are complete. Every host that could have honoured the grant must
-// have sent a closing report. That is either the report of the grant's end, or an in-order report of something after
-// the window. No report may be missing between the host's last report before the grant and its closing report.
+// Account audits a grant: it checks that none of the hosts' reports about the grant is missing.
+//
+// Every host on which the grant was valid must have shown that it has finished reporting. It does so by reporting the
+// end of the grant, or by reporting a later event after it has sent all earlier reports. The host's sequence numbers
+// must have no gaps between its last report before the grant and that final report.
 //
 // If the last argument names a host, only that host is checked.
 func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Account {
@@ -184,9 +187,9 @@ func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
 	return related
 }
 
-// changedWhileWaiting reports whether a machine was retired or enrolled between the request and the start of the grant.
-// In that case no machine with its name honoured the grant, because a grant never applies to a host that was admitted
-// after the request.
+// changedWhileWaiting reports whether a machine was removed, replaced or enrolled after the request but before the
+// grant began. The grant was then never usable under that host name. The old machine was already gone, and a new
+// machine refuses grants that were requested before it was admitted.
 func (a *Account) changedWhileWaiting(m *machine, retired statement.Time) bool {
 	asked := a.grant.Body().Asked
 	return (retired >= asked && retired < a.from) || (m.host.claim.token.body.AdmittedAt() > asked && m.enrolled <= a.from)
@@ -262,8 +265,9 @@ func DescribeHole(host statement.HostName, skipped uint64, from, until statement
 	return fmt.Sprintf("the audit log lacks %d of the reports of %s (%s): whole sessions may be missing", skipped, host, when)
 }
 
-// span returns the range m.reports[first:last] that must have no gaps, and a Closing that says whether the host has
-// finished reporting on the access.
+// span returns the range m.reports[first:last] that covers the audited grant or break-glass session. The sequence
+// numbers in this range must have no gaps. The Closing tells whether the host has sent its final report about that
+// access.
 func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	c = NewClosing(a.id, a.until)
 	c.breakglass = a.breakglass
@@ -272,14 +276,16 @@ func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 
 	lastOwn := -1
 	for _, i := range own {
-		// Changes left behind and refused sessions may be reported long after the grant's end, so they do not show that
-		// the access continued.
+		// Find the last report that shows the access in use. Ignore reports of refused sessions and of changes left
+		// behind, because those can arrive long after the grant has ended.
 		if what := m.reports[i].body.What; what != statement.ResidueFound && what != statement.SessionRefused {
 			lastOwn = i
 		}
 	}
 
-	hasBegun := false // Once the grant has begun, a report with an earlier date only means that the host's clock went back.
+	// The loop moves the start of the range past reports from before the grant, but only until the grant has begun.
+	// After that, an earlier date just means that the host's clock was set back.
+	hasBegun := false
 	for last = first; last < len(m.reports) && (last <= lastOwn || !c.IsClosed()); last++ {
 		r := &m.reports[last].body
 		c.See(r)
@@ -299,8 +305,9 @@ func (a *Account) beginsAfter(r *statement.Report) bool {
 	return !a.isAbout(r) && r.Created < a.from
 }
 
-// firstSinceStart returns the index in m.reports at which to start checking: no earlier report is about the access. For
-// a grant, the report just before that index was signed before the window began.
+// firstSinceStart returns the index in m.reports at which the audit starts. For a break-glass session, that is the
+// session's first report. For a grant, it is the first report that is about the grant or was signed after the window
+// began.
 func (a *Account) firstSinceStart(m *machine, own []int) int {
 	if a.grant == nil {
 		return own[0]
@@ -315,7 +322,8 @@ func (a *Account) firstSinceStart(m *machine, own []int) int {
 	return at
 }
 
-// checkSums adds a gap for each period in which a machine sent only totals instead of individual reports.
+// checkSums marks the audit as incomplete for each period in which the host was over its daily budget. In such a
+// period, the host sent only counts of logins and sudo runs instead of individual reports.
 func (a *Account) checkSums(m *machine, own []int) {
 	for _, i := range own {
 		if r := &m.reports[i].body; r.What == statement.ReportsSummed {

@@ -18,10 +18,11 @@ type Closing struct {
 	hasSudo    bool // the grant allows sudo; otherwise sudo runs in its sessions belong to another grant
 
 	isEnded     bool
-	isBehind    bool // the grant's end was reported ahead of earlier reports, which are still due
+	isBehind    bool // the host sent the grant's end out of order, and still has older reports to send
 	hasSessions bool
 
-	// Hosts up to 0.3.0 report the end of a grant without waiting for the commands of its last sudo runs.
+	// Pending sudo runs are tracked because hosts up to 0.3.0 can report the end of a grant before they report its last
+	// sudo commands.
 	runs  []sudoRun      // sudo runs whose command has not been reported yet, oldest first
 	heard statement.Time // the host has sent every report that it signed before this time
 }
@@ -50,8 +51,8 @@ func (c *Closing) See(r *statement.Report) {
 	case isEnd:
 		c.isEnded = true
 		c.isBehind = false
-	// While earlier reports are still due, a report with a later time proves nothing, because it may have jumped the
-	// queue too.
+	// The host still has older reports to send. Do not take a report from after the window as proof that it has
+	// finished, because that report may have been sent out of order too.
 	case c.isBehind:
 	case isAbout && r.What == statement.HostLeft, c.isAfterWindow(r):
 		c.isEnded = true
@@ -81,7 +82,8 @@ func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 	switch {
 	case isAbout && r.What == statement.SessionOpened && r.Service != "sshd":
 		c.runs = append(c.runs, sudoRun{r.Session, r.At})
-	case r.What == statement.CommandRan && r.Session != "": // hosts up to 0.3.0 may name another grant
+	case r.What == statement.CommandRan && r.Session != "":
+		// Match by session ID alone, because hosts up to 0.3.0 may report the command under a different grant.
 		c.runs = slices.DeleteFunc(c.runs, func(run sudoRun) bool { return run.session == r.Session })
 	case isAbout && r.What == statement.CommandRan: // the agent was restarted, and no longer knew the session
 		if i := c.nearestRun(r.At); i >= 0 {
@@ -92,9 +94,10 @@ func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 	}
 }
 
-// nearestRun returns the index of the sudo run that began closest to the given time, or -1 if none is within
-// commandDelay. On a tie it picks the earlier run, because later runs may belong to the restarted agent, which reports
-// their session IDs.
+// nearestRun finds the sudo run for a command that was reported without a session ID, as happens after the agent
+// restarts. It returns the index of the run that began closest to the given time, or -1 if none is within commandDelay.
+// On a tie it picks the earlier run: the later run may have begun after the restart, and its command would then have a
+// session ID.
 func (c *Closing) nearestRun(at statement.Time) int {
 	nearest := -1
 	least := statement.Time(commandDelay)

@@ -39,7 +39,8 @@ func (c Claim) Unverified() (statement.Enrolment, statement.HostToken) {
 	return c.enrolment, c.token.body
 }
 
-// ErrNotPinned is the error for an enrolment that the stewards left out when they pinned a former operator's hosts.
+// ErrNotPinned means that a host was enrolled with a former operator's key, and is missing from the stewards' list of
+// that operator's genuine hosts (see policy.Pin).
 var ErrNotPinned = errors.New("a former operator's key signed it, and the stewards have not pinned it")
 
 // Host is a host whose enrolment passed Verify. The enrolment is certainly genuine only if Doubt returns nil.

@@ -33,7 +33,7 @@ type machine struct {
 type topic struct {
 	grant              string
 	session            string // a session ID, regardless of its grant
-	isBreakglassAnchor bool   // a recording without a grant
+	isBreakglassAnchor bool   // selects the reports of recordings that belong to no grant, as in break-glass
 }
 
 // indexFrom adds m.reports[first:] to the index.
@@ -62,8 +62,11 @@ func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 }
 
 // AddRemoval adds an operator's removal of a host. It ignores a removal that is forged, or that a former operator may
-// have signed after leaving. A valid removal also confirms that the machine was genuine, which is needed because
-// stewards do not pin the enrolments of removed hosts.
+// have signed after leaving.
+//
+// A valid removal also counts as proof that the machine was genuine. There may be no other proof: when an operator
+// leaves, stewards confirm that operator's enrolments (see policy.Pin), but not those of hosts that were already
+// removed.
 func (f *Fleet) AddRemoval(p statement.Proof) {
 	r, err := VerifyRemoval(f.trust.Chain, p)
 	if err == nil && f.trust.whenLogged(p).BackingOfSigner(p, r.signer, r.body.Policy.Revision) == policy.Backed {
@@ -71,8 +74,8 @@ func (f *Fleet) AddRemoval(p statement.Proof) {
 	}
 }
 
-// AddEnrolment verifies and adds an enrolment. A pool host enrols many times, and a single enrolment without a Doubt is
-// enough to confirm it.
+// AddEnrolment verifies and adds an enrolment. A pool host enrols many times. It counts as genuine if at least one of
+// its enrolments could not have been forged by the brokers (see Host.Doubt).
 func (f *Fleet) AddEnrolment(p statement.Proof) error {
 	claim, err := OpenEnrolment(p)
 	if err != nil {
@@ -101,8 +104,11 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 	return nil
 }
 
-// AddDrop records that brokers dropped a host from its pool, and sent it no grants until it enrolled again. Drops are
-// unsigned, but without them every instance that ever left a pool would be expected to report on every later grant.
+// AddDrop records that brokers dropped a host from its pool. The host got no grants until it enrolled again, so audits
+// expect no reports from it for that time.
+//
+// Nobody signs a drop, so this takes the brokers' word. The alternative would be to expect every instance that ever
+// left a pool to report on every later grant.
 func (f *Fleet) AddDrop(name statement.HostName, identity statement.Key, at statement.Time) {
 	f.terms[name].Drop(identity, at)
 }
@@ -169,9 +175,9 @@ func (f *Fleet) machine(name statement.HostName, identity statement.Key) *machin
 	return nil
 }
 
-// retired returns when a machine was removed or another machine took its name, or zero if neither happened. Reuse of
-// the name counts because brokers can hide a removal, and a discarded machine's key is easier to steal than a running
-// machine's.
+// retired returns when a machine was removed or another machine took its name, or zero if neither happened. The machine
+// is not trusted after that time, because a discarded machine's key is easier to steal than a running machine's. Reuse
+// of the name counts too, because brokers could hide the removal.
 func (f *Fleet) retired(m *machine) statement.Time {
 	name := m.host.Name()
 	return slices.Concat(f.terms[name], f.vouched[name]).retired(m.host.Identity(), m.enrolled)

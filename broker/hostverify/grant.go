@@ -15,15 +15,15 @@ import (
 // one.
 type Grant struct {
 	trust Trust
-	// Proofs[0] is the grant as proved under the oldest revision that allows it. AsOpened may append the version of the
-	// grant that the brokers logged.
+	// The versions of this grant. The first is computed under the oldest policy revision that allows the grant. If the
+	// brokers logged a different but valid version, AsOpened appends it.
 	proofs      []proof
 	revisions   Revisions
 	continued   []broker.GrantID // the grant and its extensions
 	from, until statement.Time
 }
 
-// proof is the grant that a set of signed messages proves under one revision.
+// proof is one version of a grant, with the signed messages and the policy history from which it was computed.
 type proof struct {
 	grant     broker.Grant
 	dossier   broker.Dossier
@@ -33,11 +33,12 @@ type proof struct {
 
 var errNoGrant = errors.New("no grant was proved")
 
-// ProveGrant proves a grant under the oldest revision that allows it, because later revisions can only shorten it. It
-// ignores whether the grant has ended. It refuses a grant with an approval that fails CheckApprovals.
+// ProveGrant verifies a grant for an audit, whether or not the grant has ended. It uses the oldest policy revision that
+// allows the grant. That gives the longest window, because later revisions can only shorten it. Every approval must
+// also pass CheckApprovals.
 //
-// Users' SSO tokens may be verified with the provider keys that brokers logged. That is enough, because hosts fetch the
-// keys themselves before they start a session.
+// Users' SSO tokens may be verified with identity provider keys that come from the brokers' audit log. False keys there
+// could not have led to access, because hosts fetch the provider's keys themselves before they start a session.
 func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
 	d.Ended = nil
 	p, err := t.firstProof(d, func(broker.Grant) bool { return true })
@@ -69,7 +70,8 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 		if err == nil {
 			err = errors.New("they prove a different user, role, hosts, accounts or time window")
 		}
-		// Prefer any later error to Unavailable, which only means that an approval refers to a newer revision.
+		// Keep the first error, unless it is Unavailable. That error only means that an approval refers to a newer
+		// revision than the one being tried, so a later error says more.
 		if first == nil || broker.KindOf(first) == broker.Unavailable {
 			first = err
 		}
@@ -77,9 +79,12 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 	return proof{}, first
 }
 
-// CheckApprovals refuses an approval that was not valid under any revision since the request. Hosts let such an
-// approval narrow a grant, which is safe for them. An auditor who did the same would overlook activity in the rest of
-// the grant.
+// CheckApprovals returns an error if a grant proof contains an approval that was not valid under any revision since the
+// request.
+//
+// An approval can limit a grant to fewer hosts or less time. Hosts apply those limits even if the approval is invalid,
+// because less access is safe. For an auditor it is not safe: the audit would skip the activity on the other hosts, or
+// in the remaining time.
 func CheckApprovals(t Trust, d broker.Dossier) error {
 	request, _, err := broker.OpenStatement[statement.Request](t.Chain, d.Request)
 	if err != nil {
@@ -107,9 +112,11 @@ func CheckApprovals(t Trust, d broker.Dossier) error {
 	return nil
 }
 
-// AsOpened checks that the signed messages also prove the grant that the brokers logged. Brokers may have opened it
-// under a later revision, or without the approval of a user who had been blocked. The result covers the hosts and times
-// of both versions, so brokers cannot hide activity by logging a narrower grant.
+// AsOpened takes the grant as the brokers logged it, and checks that g's signed messages prove that version too. The
+// two can differ legitimately: brokers may have used a later policy revision, or have dropped the approval of a blocked
+// user.
+//
+// The result covers the hosts and times of both versions, so brokers cannot hide activity by logging a narrower grant.
 func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 	if len(g.proofs) == 0 {
 		return Grant{}, errNoGrant
@@ -174,7 +181,7 @@ func (g Grant) Body() broker.Grant { return g.last().grant }
 // Dossier returns the signed messages that prove Body.
 func (g Grant) Dossier() broker.Dossier { return g.last().dossier }
 
-// Chain returns the policy history up to the revision that proves Body.
+// Chain returns the policy history up to the revision under which g.Body() was computed.
 func (g Grant) Chain() policy.Chain { return g.last().chain }
 
 // Window returns the time in which the grant's sessions may have run, including its extensions.
@@ -204,8 +211,9 @@ func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement
 	})
 }
 
-// UpTo returns a copy of the grant that ignores revisions after the given one. Pass the last revision in effect during
-// the grant's window. A host that only a later revision selects is then audited only if it has reported on the grant.
+// UpTo returns a copy of the grant that ignores policy revisions after the given one. Pass the last revision that was
+// in effect during the grant's window. The audit then expects no reports from a host that matched the grant only
+// afterwards, for example through a new label. If such a host did report on the grant, it is still audited.
 func (g Grant) UpTo(revision uint64) Grant {
 	g.revisions.Last = revision
 	return g

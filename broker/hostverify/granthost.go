@@ -4,8 +4,9 @@ import (
 	"pim-ssh/broker"
 )
 
-// CheckHost returns an error if a grant never applies to a host under the revision that proved the grant. It runs the
-// same check as hosts do, at the start of the window, ignoring the policy's expiry and any early end.
+// CheckHost returns an error if a host would have refused the grant even at the start of its window. It runs the hosts'
+// own check (Grant.LiveOn), but ignores the policy's expiry and any early end of the grant. It considers only the
+// policy revision under which g was computed.
 func CheckHost(g broker.Grant, h broker.Host) error {
 	g.Newest = g.From
 	g.Expires = g.Until

@@ -34,8 +34,8 @@ func (all Machines) Enrol(identity statement.Key, token statement.HostToken, at 
 	return append(all, Term{Identity: identity, Token: token, From: at, Until: broker.Never})
 }
 
-// Drop records that brokers dropped a machine from its pool. Drops are unsigned, so a drop is ignored unless the
-// machine is a pool host and currently has the name.
+// Drop records that brokers dropped a machine from its pool. Nobody signs a drop, so brokers could invent one. It is
+// therefore ignored unless the machine is a pool host and the current owner of the host name.
 func (all Machines) Drop(identity statement.Key, at statement.Time) {
 	current := all.current()
 	if current.Until == broker.Never && current.Identity == identity && current.Token.Pool != "" {

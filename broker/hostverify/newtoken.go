@@ -7,10 +7,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// VerifyNewToken verifies the token of a machine that enrols now, under the current policy. It does not check when an
-// operator's token expires, because brokers log that refusal.
+// VerifyNewToken verifies the token of a machine that is enrolling now, under the current policy. It does not check
+// whether an operator's token has expired. Brokers check that in a later step, where the refusal is written to the
+// audit log.
 //
-// The brokers' state machine calls it, so its refusals and their order must not change for released rules.
+// The brokers' state machine calls this function, so its checks and their order must not change for a released rules
+// version.
 func VerifyNewToken(c policy.Chain, p statement.Proof, now statement.Time) (Token, error) {
 	t, err := openToken(c, p)
 	if err == nil && t.body.Pool == "" {

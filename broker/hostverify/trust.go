@@ -17,8 +17,9 @@ type Trust struct {
 	// CurrentPools accepts a pool host only if the newest revision admits it. Set it when about to connect to a host,
 	// but not when auditing the past.
 	CurrentPools bool
-	// OperatorChecked says that the caller has verified this exact enrolment before, which saves reading the revision
-	// that the operator's token names. It applies only if Claim.Verify is called with isKnown.
+	// OperatorChecked says that the caller has verified this exact enrolment before. Claim.Verify then does not check
+	// the operator's rights again, which saves decoding an old policy revision. It has an effect only if Verify's
+	// isKnown argument is true.
 	OperatorChecked bool
 	// LoggedUnder maps the hash of an enrolment or removal to the revision in effect when it was logged. Audits of the
 	// past set it, so that a message stays valid after the operator's or pool's key has left the policy.

@@ -24,11 +24,12 @@ type keySlots struct {
 	callers int // number of callers that hold a slot or wait for one
 }
 
-// Take acquires a slot in each per-key share, and then a slot in q.All. In this order, a key that has used up its share
-// waits without holding a slot in q.All, so it delays nobody else.
+// Take waits for a slot under the limit of each given key, and then for a slot under the total limit (q.All). The total
+// comes last so that a caller whose key is at its limit holds no shared slot while it waits, and so delays no other
+// key.
 //
-// For each slot, the wait callback must either send a value to the channel or give up with an error. The caller must
-// call release exactly once, even after an error.
+// The wait callback does the waiting. It must either take the slot by sending a value to the channel, or give up and
+// return an error. The caller must call release exactly once, even after an error.
 func (q *Queue[K]) Take(shares []Share[K], wait func(slots chan<- struct{}) error) (release func(), err error) {
 	var held []chan struct{}
 	release = func() {

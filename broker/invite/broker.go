@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BrokerPin returns the Pin for a broker's join code: a hash of everything that the policy will say about that broker.
+// BrokerPin returns a hash of a broker's name, address and keys, as they will appear in the policy. A broker's join
+// code carries this hash in Line.Pin.
 func BrokerPin(name statement.BrokerName, b policy.Broker) statement.Hash {
 	return statement.HashOf(fmt.Appendf(nil, "pim-ssh-invite: broker\n%q\n%q\n%q\n%q\n%q\n", string(name), b.Address,
 		string(b.Identity), string(b.CA), string(b.Log)))

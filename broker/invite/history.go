@@ -12,10 +12,14 @@ var (
 	maxHistorySize        = 256 << 20 // bytes, packed
 )
 
-// History fetches and verifies the policy history up to the revision whose hash is in the join code. Each revision
-// contains the hash of the previous one, so that hash authenticates them all. fetch returns a page of the revisions
-// after a given one, and need not be trusted. Each page is verified before the next is fetched. Delays are ignored,
-// because the revisions were already in effect for the user who created the join code.
+// History fetches and verifies the policy history, up to the revision whose hash is in the join code. That one hash
+// authenticates the whole history, because each revision contains the hash of the previous one.
+//
+// The fetch callback returns a page of the revisions after the given number. It need not be trusted, because each page
+// is verified before the next is fetched.
+//
+// Revisions that normally wait for a delay are accepted at once, because they were already in effect for the user who
+// created the join code.
 func (l Line) History(fetch func(after uint64) ([]statement.Proof, error)) (policy.Chain, error) {
 	var chain policy.Chain
 	var page []statement.Proof

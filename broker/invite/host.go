@@ -16,9 +16,12 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// HostLetter is the message that waits in the mailbox of a host's join code. The host replies with its machine ID,
-// which makes the broker erase the letter. Key cannot be derived from the join code, so a used code is worthless even
-// if the broker is compromised later.
+// HostLetter holds the key and token that a new host needs in order to enrol. The broker stores it, encrypted with the
+// host's join code, until the host fetches it. The host then replies with its machine ID, and the broker erases the
+// letter.
+//
+// Key cannot be derived from the join code. A used code is therefore worthless, even to someone who later compromises
+// the broker.
 type HostLetter struct {
 	Key   ed25519.PrivateKey // from NewTokenKey
 	Token statement.Proof    // an operator's enrolment token for that key
@@ -60,9 +63,12 @@ func (l Line) tokenKey(random []byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(slices.Concat(random, l.mac("token key", random))[:ed25519.SeedSize])
 }
 
-// ProvisioningKey returns the enrolment key of a pool's join code, which has no mailbox. The key is derived from Secret
-// alone: it cannot depend on Pin, because the pinned revision lists the key. It is valid until the stewards remove it,
-// even after the join code expires.
+// ProvisioningKey returns the key with which hosts enrol under a pool's join code. The key is derived from the code, so
+// nothing is stored at the broker. It stays valid until the stewards remove it from the policy, even after the join
+// code expires.
+//
+// Unlike Derive, it uses only l.Secret. Using l.Pin would be circular, because that is the hash of the policy revision
+// that lists this key.
 func (l Line) ProvisioningKey() ed25519.PrivateKey {
 	// hkdf.Key cannot fail for this key length.
 	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", ed25519.SeedSize)

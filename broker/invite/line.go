@@ -32,7 +32,8 @@ const (
 	User   Kind = "user"
 )
 
-// commands names, for each kind of join code, the command that prints it and the one that accepts it.
+// commands maps each kind of join code to two CLI commands: the command that prints such a code, and the command that
+// accepts it.
 var commands = map[Kind]struct{ prints, takes string }{
 	Broker: {"pim-brokerd setup", "pim-ssh init"},
 	Host:   {"pim-ssh host add", "pim-hostd join"},

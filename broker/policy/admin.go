@@ -7,11 +7,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An admin role gives no access to hosts. It makes its holder an operator or an auditor for the window of a grant.
+// An admin role gives no access to hosts. It makes its holder an operator or an auditor while the grant lasts.
 //
-// Only brokers know whether such a grant is active when a message arrives, because a signer can write any time into a
-// message. Brokers therefore use Document.Holding and Document.Is, as does the replay of the audit log. Code that
-// verifies a single message later can only use Document.MayBe.
+// Only brokers can tell whether such a grant was active when a message was sent, because they see the message arrive.
+// The time inside the message proves nothing, since the signer chooses it. So brokers, and replays of the audit log,
+// declare the active grants with Document.Holding and then call Document.Is. Code that verifies a message later can
+// only check that the signer is eligible, with Document.MayBe.
 
 // adminRolesVersion is the format version that added admin roles.
 const adminRolesVersion = 6
@@ -55,8 +56,8 @@ func (d *Document) AssumingWindows(person statement.Person) *Document {
 	return d.Holding(person, statement.Operator, statement.Auditor)
 }
 
-// Holding applies Document.Holding to the chain's current revision. If you also need Chain.As, call that first, because
-// it undoes Holding.
+// Holding returns a chain whose current revision treats the user as having active grants for the given admin duties
+// (see Document.Holding). Chain.As discards that information, so if you need both, call As first.
 func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain {
 	if len(admins) > 0 {
 		c.view = c.Current().Holding(person, admins...)
@@ -65,7 +66,8 @@ func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain
 }
 
 // AdminRoleFor returns a role that the user is eligible for and that gives one of the given admin duties. It prefers
-// duties earlier in the list, and then non-emergency roles. The audit log stores the choice.
+// duties earlier in the list, and then non-emergency roles. The chosen role is written to the audit log, so a change to
+// this order would change the logged events.
 func (d *Document) AdminRoleFor(person statement.Person, admins ...statement.Admin) (statement.RoleName, bool) {
 	for _, admin := range admins {
 		for _, name := range d.rolesMaking(admin) {
@@ -158,8 +160,9 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 	c.checkAdminEligibility(beside(path, "active"), role.Admin, nil, role.Active)
 }
 
-// checkAdminEligibility refuses conditions on an admin role's eligibility that hosts and clients could not check. When
-// they verify an operator's message, they know neither when it was signed nor the signer's SSO groups.
+// checkAdminEligibility refuses eligibility for an admin role that is limited to certain hosts. For an operator role,
+// it also refuses dates, SSO groups and workload identities. Hosts and clients could not enforce those: when they
+// verify an operator's message, they know neither when it was signed nor the signer's SSO groups.
 func (c *checker) checkAdminEligibility(path []string, admin statement.Admin, names []Name, limited []Eligibility) {
 	for _, e := range limited {
 		names = append(slices.Clip(names), e.Who)

@@ -13,10 +13,12 @@ import (
 // adminFactorVersion is the format version that added Stewards.SecondFactor and Document.OperatorSecondFactor.
 const adminFactorVersion = 6
 
-// RevisionFactor returns the MFA with which this document's stewards must sign the next revision: the stronger of the
-// two revisions' requirements. Lowering the requirement thus needs the old MFA. Raising it proves that the stewards'
-// keys can meet it, which a public key alone does not show. A revision that only cancels a delayed one (a stop) needs
-// no MFA.
+// RevisionFactor returns the MFA that stewards need in order to sign the next revision. That is the stronger of the
+// current and the new requirement.
+//
+// So a revision that lowers the requirement still needs the old MFA. A revision that raises it needs the new MFA, which
+// proves that the stewards' keys support it; their public keys alone do not show that. A revision that only cancels a
+// delayed revision needs no MFA.
 func (d *Document) RevisionFactor(next *Document) FactorKind {
 	if next.Stops != "" {
 		return NoFactor

@@ -91,8 +91,10 @@ var alertRules = map[AlertRule]struct {
 	seconds      bool // the threshold is a duration
 	ofGrant      bool // the rule is about one grant, so a role's on_alert may name it
 	offByDefault bool
-	version      int  // the policy format version that added the rule; 0 means version 4
-	ofRecordings bool // the rule needs a recordings section, which implies a recent enough format version
+	version      int // the policy format version that added the rule; 0 means version 4
+	// The rule can be set only if the policy has a recordings section. Such a rule needs no version, because that
+	// section already requires a new enough format.
+	ofRecordings bool
 }{
 	NewNetwork:      {ofGrant: true},
 	UnusualHour:     {ofGrant: true},

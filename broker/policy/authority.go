@@ -11,19 +11,20 @@ import (
 
 // authority says who signed a revision, which decides when it takes effect.
 //
-// Stewards sign revisions. When too few stewards are left, custodians may sign instead: as many as a break-glass login
-// needs. That gives them little, because they can be root on every enforcing host anyway. But an attacker who stole
-// their keys must not rewrite the policy unnoticed, so such a revision takes effect only after a delay, which the
-// previous revision sets.
+// Normally stewards sign. If too few stewards are left, custodians may sign instead, in the same number that a
+// break-glass login needs. That adds little to their power, because they can already be root on every enforcing host.
+// But a thief of their keys must not be able to rewrite the policy unnoticed. So their revision takes effect only after
+// a delay, whose length is set in the previous revision.
 //
-// Brokers start the delay when they receive the revision, by the replicated time. Each host and each client starts it
-// when it first sees the revision, by its own clock, so that compromised brokers cannot shorten it. Meanwhile the
-// revision is announced everywhere, and the stewards can replace it by signing another with the same number. Changing
-// the custodians themselves always needs stewards and custodians together.
+// Brokers start the delay when they receive the revision, using the time in their replicated state. Each host and each
+// client starts its own delay when it first sees the revision, using its own clock, so that compromised brokers cannot
+// shorten it. During the delay, the revision is announced everywhere, and the stewards can replace it by signing
+// another revision with the same number. Changing the custodians themselves always needs stewards and custodians
+// together.
 //
-// Stewards.Delay applies the same mechanism to the stewards' own revisions (delay.go), and lets any one of them stop
-// such a revision (stop.go). A revision that stewards and custodians sign together never waits. That is the way to make an
-// urgent change, and to remove a steward who stops everything.
+// If Stewards.Delay is set, the stewards' own revisions are delayed in the same way (delay.go), and any single steward
+// can cancel one (stop.go). A revision that stewards and custodians sign together is never delayed. That is how to make
+// an urgent change, or to remove a steward who cancels every revision.
 type authority int
 
 const (
@@ -60,7 +61,8 @@ func (a *Announced) Error() string {
 // Is makes errors.Is(err, ErrAnnounced) true.
 func (a *Announced) Is(target error) bool { return target == ErrAnnounced }
 
-// announced describes a revision that has a delay. The previous revision sets the delay.
+// announced builds the *Announced error for a revision that must wait. The length of the delay comes from the previous
+// revision, not from the new one.
 func (by authority) announced(p statement.Proof, before, next *Document) *Announced {
 	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // Adopt has already verified and authorized the revision
 	signed, _ := before.Signatures(next, signers)

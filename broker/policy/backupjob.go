@@ -2,8 +2,9 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// BackupJob is the name of both the user and the auditor role of the scheduled backup. The job's key is used
-// unattended, so brokers let it only request access and end that access.
+// BackupJob is the user name under which scheduled backups run, and also the name of the auditor role that they
+// request. The job's key is used unattended, so brokers accept only two kinds of message from it: requesting access,
+// and ending that access.
 const BackupJob = "pim-ssh-backup"
 
 // BackupCompleted is the reason with which the backup job returns its grant if every step succeeded. It is stored in the

@@ -8,7 +8,8 @@ import (
 )
 
 // A blocker is an entry in People whose keys can only block users. It is meant for an HR system or a directory hook.
-// Unlike other entries it has no account, because listed_keys_only would let its keys log in to that account.
+// Unlike other entries, it must have no Unix account. On hosts with the listed_keys_only setting, a user's keys can log
+// in to their account, and a blocker must not be able to log in.
 
 // blockersVersion is the format version that added Blockers.
 const blockersVersion = 6
@@ -35,7 +36,8 @@ func (c *checker) checkBlockers() {
 	}
 }
 
-// otherRights describes everything that the document gives to a blocker besides its keys, sorted.
+// otherRights lists the rights that the policy gives to a blocker although a blocker must not have them. The results
+// are phrases for an error message, such as "is an operator", and are sorted.
 func (d *Document) otherRights(blocker statement.Person) []string {
 	entry := d.People[blocker]
 	rights := map[string]bool{

@@ -58,8 +58,8 @@ type Breakglass struct {
 // oneKeyVersion is the first format version that allows break-glass with a single key.
 const oneKeyVersion = 6
 
-// IsOneKey reports whether break-glass is a single recovery key, as in a new deployment. As soon as there is a second
-// custodian, two are needed.
+// IsOneKey reports whether there is only one custodian, whose key alone allows a break-glass login. New deployments
+// start that way. A policy with two or more custodians must require at least two keys.
 func (b *Breakglass) IsOneKey() bool { return b != nil && b.Needed == 1 && len(b.Custodians) == 1 }
 
 // Custodians returns the custodians' keys by name; none if the policy has no break-glass.
@@ -103,8 +103,9 @@ func (c *checker) checkConsole() {
 	}
 }
 
-// checkBreakglass refuses a break-glass section that lets one of several custodians log in alone, or that could never
-// be changed again. It must run after checkBrokers, which creates keyPurposes.
+// checkBreakglass validates the breakglass section. If there are several custodians, a login must need at least two of
+// them. It must also be possible to collect enough signatures to change the section later. Call it after checkBrokers,
+// which creates c.keyPurposes.
 func (c *checker) checkBreakglass() {
 	b := c.doc.Breakglass
 	path := at("breakglass")
@@ -114,7 +115,8 @@ func (c *checker) checkBreakglass() {
 
 	c.checkVersion(path, 4)
 	if b.IsOneKey() {
-		// checkVersion is not used, because older versions must keep their released error message, which follows below.
+		// Record the required format version without calling checkVersion, which would add an error of its own. Older
+		// formats must keep the error that they have always had: "must be at least 2", below.
 		c.minVersion = max(c.minVersion, oneKeyVersion)
 	}
 

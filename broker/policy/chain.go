@@ -38,7 +38,7 @@ func (f *Fork) Is(target error) bool { return target == ErrFork }
 // Placement says whether a chain has the policy revision that a signed message refers to.
 type Placement int
 
-// The possible placements. The zero value denies.
+// The values of Placement. The zero value is Foreign, so an unset Placement causes the message to be refused.
 const (
 	Foreign Placement = iota // not in this chain, and no later revision can add it: refuse the message
 	Known                    // a revision of this chain
@@ -69,7 +69,7 @@ func (p Placement) String() string {
 // Advance refuses such a revision with *Announced; Adopt accepts it.
 type Chain struct {
 	links  []*link   // links[i] is revision i+1; never changed in place
-	newest *Document // the last link, decoded; if nil, Current decodes it on demand
+	newest *Document // the newest revision, decoded; if nil, Current decodes it on demand
 	keys   []KeySet  // identity providers' keys; see WithKeys
 	view   *Document // the current revision as it applies to one signer; see Chain.As
 }
@@ -112,10 +112,11 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	return next, nil
 }
 
-// AdvanceOnHost is like Advance, but for hosts. A host cannot know whether a revision was cancelled or replaced during
-// its delay. If the host has adopted such a revision and then sees the replacement, AdvanceOnHost returns a *Fork,
-// because the host would otherwise keep granting access that the stewards have removed. For brokers, the same
-// replacement merely came too late.
+// AdvanceOnHost is like Advance, with one difference. A host may adopt a delayed revision without having heard that the
+// stewards cancelled or replaced it during the delay. If the replacement arrives afterwards, AdvanceOnHost returns a
+// *Fork. The host would otherwise keep granting access that the stewards have removed.
+//
+// Advance, which brokers use, just refuses such a replacement as too late.
 func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
 	var late *lateReplacement
@@ -133,9 +134,9 @@ type lateReplacement struct {
 
 func (l *lateReplacement) Unwrap() error { return l.error }
 
-// CatchUp is like Advance, but for a revision that an authenticated broker reports to be in effect, when the caller
-// cannot tell how old the revision is. It takes the broker's word that the delay is over if stewards signed, but never
-// if custodians signed.
+// CatchUp is like Advance, but skips the delay of a revision that stewards signed. Use it when an authenticated broker
+// says that the revision is already in effect, and the caller cannot tell how old the revision is. The delay of a
+// revision that custodians signed is never skipped on a broker's word.
 func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
 	var waiting *Announced
@@ -194,10 +195,12 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	return unsigned, known.conflict(by, p, doc.Revision == newest)
 }
 
-// conflict returns the error for a second validly signed revision with this link's number. The conflict is a fork only
-// if stewards signed both revisions to take effect immediately. Otherwise the revision that took effect first remains.
-// A revision that was cancelled or replaced during its delay is therefore harmless. So is a lost steward key that turns
-// up after custodians have replaced it.
+// conflict returns the error for a validly signed revision that has the same number as the adopted revision l. The
+// error is a *Fork only if stewards signed both revisions to take effect immediately.
+//
+// In all other cases, l stays in effect and the other revision is just refused. So nobody can cause a fork with a
+// revision that was cancelled or replaced during its delay. Nor can someone who finds a lost steward key after
+// custodians have replaced that key.
 func (l *link) conflict(by authority, other statement.Proof, isNewest bool) error {
 	fork := &Fork{Revision: l.document().Revision, Known: l.proof(), Other: other}
 	taken := fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
@@ -207,8 +210,8 @@ func (l *link) conflict(by authority, other statement.Proof, isNewest bool) erro
 	case l.by == byStewardsDelayed && by == byStewards:
 		return &lateReplacement{taken, fork}
 	case l.by == byStewardsDelayed && by == byOneSteward && isNewest:
-		// Stewards do not build on a cancelled revision, so a late cancellation matters only while that revision is the
-		// newest.
+		// A cancellation arrived after the revision was adopted. That matters only if there is no later revision:
+		// stewards would not have signed a successor to a revision that was really cancelled.
 		return &lateReplacement{taken, fork}
 	case l.document().Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)

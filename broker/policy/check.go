@@ -156,7 +156,9 @@ func (c *checker) checkPeople() {
 		c.checkPasskeys(path, entry.Passkeys, string(person), owners)
 
 		if c.doc.Blocker(person) {
-			continue // checkBlockers ensures that a blocker has no account or SSO subjects
+			// A blocker must have no account or SSO subjects at all, which checkBlockers enforces. So skip the checks
+			// of those fields.
+			continue
 		}
 		c.checkOwnAccount(path, entry.Account, grantOnly)
 		c.checkSubjects(path, person, entry)

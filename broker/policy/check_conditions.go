@@ -83,8 +83,8 @@ func (c *checker) checkFactors(path []string, role Role) {
 	}
 }
 
-// checkTicket refuses patterns that are slow (RE2 is fast only while a pattern repeats little) or that two builds may
-// read differently.
+// checkTicket validates the regular expression for a role's tickets. It refuses large repetition counts, which make
+// matching slow even in RE2. It also refuses Unicode classes, which different builds may interpret differently.
 func (c *checker) checkTicket(path []string, role Role) {
 	pattern := role.Ticket
 	if len(pattern) > maxTicket {

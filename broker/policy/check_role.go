@@ -35,7 +35,8 @@ func (c *checker) checkRoleHosts(path []string, role Role) {
 	}
 }
 
-// checkGivenAccounts checks the accounts that a role gives.
+// checkGivenAccounts validates the Unix accounts to which a role gives access. Reserved system accounts are refused,
+// except for root.
 func (c *checker) checkGivenAccounts(path []string, accounts []statement.Account) {
 	checkSet(c, path, accounts)
 	for _, account := range accounts {

@@ -48,8 +48,9 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	}
 }
 
-// candidates returns a subset of the approvers that is enough to test the quorum. The subset satisfies the quorum
-// whenever the full set does, even if one approver is excluded for being the requester.
+// candidates returns a few approvers from each part of the quorum, so that checking the quorum does not have to
+// consider every approver. For each part, it takes one more than the total number of approvals needed. If all approvers
+// could meet the quorum, these can too, even if one of them is the requester and cannot approve.
 func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []statement.Person {
 	var all []statement.Person
 	for _, part := range parts {
@@ -77,7 +78,7 @@ func (m *matching) holders() []statement.Person {
 }
 
 func (c *checker) checkSecurityKeys(path []string, role Role, do string) {
-	// checkTrusts handles SSO groups and workload identities.
+	// Consider only users whose keys the policy lists. SSO groups and workload identities are checked in checkTrusts.
 	names := slices.DeleteFunc(role.RequesterNames(), func(n Name) bool { return c.doc.IssuerOf(n) != "" })
 	if len(names) > 0 && len(c.doc.FindMembers(names, 1, c.doc.HasSecurityKey)) == 0 {
 		c.report(path, "requires a security key, but no user who may %s has one: add their sk- keys under people%s", do,

@@ -14,9 +14,11 @@ const (
 	NoFactor     FactorKind = ""
 	SecurityKey  FactorKind = "security-key" // a security key signs, with touch and verification; hosts check it
 	TOTP         FactorKind = "totp"         // a TOTP code (RFC 6238); only brokers can check it
-	SignInFactor FactorKind = "sign-in"      // the identity provider's token shows MFA; hosts check it
+	SignInFactor FactorKind = "sign-in"      // MFA at the identity provider; hosts check it in the SSO token
 
-	SecurityKeyTouch FactorKind = "security-key-touch" // SecurityKey without verification; only for stewards and operators
+	// SecurityKeyTouch is like SecurityKey, but a touch is enough, without a PIN or fingerprint. It can be required
+	// only of stewards and operators.
+	SecurityKeyTouch FactorKind = "security-key-touch"
 )
 
 var factorRanks = map[FactorKind]int{TOTP: 1, SignInFactor: 1, SecurityKeyTouch: 2, SecurityKey: 3}
@@ -56,7 +58,8 @@ func (d *Document) RequestFactor(r statement.Request) FactorKind {
 	return d.Roles[r.Role].Factors.Ask
 }
 
-// NeedsTouch reports whether the role needs no approval, but requires requests to be signed with a security key.
+// NeedsTouch reports whether requests for the role must be signed with a security key because nobody approves them.
+// That is the default for a role without approval, unless it sets plain_key or requires MFA at the identity provider.
 func (r Role) NeedsTouch() bool {
 	return r.NeedsNoApproval() && !r.PlainKey && r.Factors.Ask != SignInFactor
 }

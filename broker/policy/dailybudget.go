@@ -7,8 +7,8 @@ type DailyBudget struct {
 	Key  int64 `json:"key,omitzero"`  // for the refused messages of each listed key, workload or SSO subject
 }
 
-// The minimum budget exceeds the largest message, and the maximum exceeds what brokers would accept from one key in a
-// day.
+// The allowed range of a daily budget, in bytes. The minimum leaves room for the largest single message. The maximum is
+// more than brokers would accept from one key in a day anyway.
 const (
 	minDailyBudget = 100_000
 	maxDailyBudget = 10_000_000_000

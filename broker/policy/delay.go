@@ -9,9 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// If Stewards.Delay is set, a revision that stewards signed is delayed, unless it gives nobody more access. This file
-// decides which revisions are exempt. It lists what may shrink and requires everything else to be unchanged, so changes
-// to any future field are delayed by default.
+// If Stewards.Delay is set, a revision that stewards signed must wait before it takes effect. This file implements the
+// exception: a revision that gives nobody more access takes effect at once.
+//
+// The code names the fields from which entries may be removed, and requires all other fields to be unchanged. So if a
+// field is added to the policy later, changes to it are delayed by default.
 
 // delayVersion is the format version that added Stewards.Delay and Document.Stops.
 const delayVersion = 6
@@ -21,13 +23,13 @@ func (d *Document) Delays(next *Document) bool {
 	return d.Stewards.Delay != 0 && !d.onlyRemoves(next)
 }
 
-// onlyRemoves reports whether next differs from this document only by its expiry, its name and the descriptions of
-// roles, and by removing users, keys or eligibility.
+// onlyRemoves reports whether the next revision does nothing but remove users, keys or eligibility. It may also change
+// the policy's expiry, its name and the descriptions of roles.
 //
-// Some removals increase someone's power, so they still wait. A steward who is removed, or loses a key, could no longer
-// stop a revision. The accounts of a removed role would accept ordinary logins again. Removing a part of a quorum, or
-// any other condition, makes a grant easier to get. Removing an SSO subject would turn one user into two who can
-// approve each other.
+// The result is false for removals that give someone more power. Removing a steward or a steward's key could keep that
+// steward from cancelling a revision. Removing a role would let its accounts accept ordinary logins again. Removing a
+// part of a quorum, or any other condition, makes a grant easier to get. Removing a user's SSO subject would make their
+// SSO login count as a second user, who could approve their requests.
 func (d *Document) onlyRemoves(next *Document) bool {
 	// Undo the permitted changes in a copy of the next revision. The copy must then equal this document.
 	rest := next.rules()
@@ -42,8 +44,8 @@ func (d *Document) onlyRemoves(next *Document) bool {
 	rest.Name = d.Name
 
 	for key := range next.Pins {
-		// Pinning a key's signatures (see pins.go) is more than a removal if the key can no longer sign for an
-		// operator. The pins would make doubtful host enrolments and removals valid.
+		// Delay a revision that adds pins (see pins.go) for a key that has already lost its operator rights. The host
+		// enrolments and removals from that key are in doubt now, and the pins would make them trusted.
 		if !d.AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true}) {
 			return false
 		}
@@ -68,7 +70,9 @@ func (d *Document) onlyRemovesPeople(next *Document) bool {
 		}
 	}
 	if len(next.People) < len(d.People) && d.opensDirectoryAccounts() {
-		return false // an SSO user with the same account name could log in to the removed user's account
+		// Removing a user frees their Unix account. An SSO user with the same account name could then log in to it,
+		// which is new access.
+		return false
 	}
 	return shrinks(d.People, next.People, func(before, after PersonEntry) bool {
 		shrunk := isSubset(before.Keys, after.Keys) && isSubset(before.Passkeys, after.Passkeys)
@@ -141,14 +145,15 @@ func (e Eligibility) contains(other Eligibility) bool {
 	return e.Who == other.Who && startsNoEarlier && endsNoLater && (e.Hosts == nil || isSame(e.Hosts, other.Hosts))
 }
 
-// rules returns a copy of the document without the fields that belong to one revision only.
+// rules returns a copy of the document for comparing the settings of two revisions. It resets the fields that describe
+// only this revision, such as its number and expiry.
 func (d *Document) rules() Document {
 	rules := *d
 	rules.Revision = 0
 	rules.Previous = ""
 	rules.Pins = nil
 	rules.Stops = ""
-	rules.Expires = 1 // the zero time has no encoding
+	rules.Expires = 1 // not 0, because a zero time cannot be encoded as JSON for the comparison
 	return rules
 }
 

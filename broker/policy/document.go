@@ -30,7 +30,8 @@ type Document struct {
 	Breakglass *Breakglass                `json:"breakglass,omitzero"`
 	Alerts     map[AlertRule]AlertSetting `json:"alerts,omitempty"`
 
-	// Pins exists from version 5. `policy sign` fills it in, and it does not appear in policy.yaml. See pins.go.
+	// Pins lists, for each former operator's key, the host enrolments and removals that stay valid; see pins.go. It
+	// needs format version 5. `policy sign` fills it in, and it does not appear in policy.yaml.
 	Pins map[statement.Key][]Pin `json:"pins,omitempty"`
 
 	// The following fields need format version 5.
@@ -79,7 +80,8 @@ const (
 	OldestVersion = 2
 )
 
-// PersonEntry is what the policy lists for one user. Released names say Person and People for users.
+// PersonEntry is the policy's entry for one user. Identifiers say Person and People instead of User, because those
+// names are part of the released API.
 type PersonEntry struct {
 	Keys    []statement.Key   `json:"keys"`             // the user's signing keys; at least one
 	Account statement.Account `json:"account,omitzero"` // the user's own login on every host; "" for a blocker

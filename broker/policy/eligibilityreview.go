@@ -9,8 +9,10 @@ import (
 // EligibilityReview configures periodic reviews of who is eligible for a role. A review does not change access itself,
 // but prepares a revision.
 type EligibilityReview struct {
-	Every          statement.Seconds `json:"every"`
-	Within         statement.Seconds `json:"within"` // time to answer; SilenceRemoves applies after that
+	Every statement.Seconds `json:"every"`
+	// Within is how long reviewers have to answer. After that, SilenceRemoves decides what happens to an unreviewed
+	// eligibility.
+	Within         statement.Seconds `json:"within"`
 	By             []Name            `json:"by"`
 	SilenceRemoves bool              `json:"silence_removes"`
 }

@@ -61,8 +61,9 @@ func ParseExemptKey(account, key, command, from string, anyCommand bool) (Exempt
 	return ExemptKey{name, public, command, from, anyCommand}, nil
 }
 
-// parseJobKey parses an exempt program's public key. It also accepts keys that a policy refuses, such as 2048-bit RSA,
-// because the program already uses its key and only sshd verifies the signatures.
+// parseJobKey parses the public key of an ExemptKey. It also accepts key types that the policy does not allow for
+// users, such as 2048-bit RSA. The exempt program already has its key, and its signatures are verified only by sshd,
+// never by pim-ssh.
 func parseJobKey(line string) (statement.Key, error) {
 	words := strings.Fields(line)
 	key := statement.Key(strings.Join(words[:min(2, len(words))], " "))

@@ -110,7 +110,8 @@ func (l *link) document() *Document {
 
 	doc, err := l.decode()
 	if err != nil {
-		// Continuing without the revision would lift the limits that it sets.
+		// Panic instead of skipping the revision. Old revisions still limit existing grants, so skipping one could give
+		// more access.
 		panic(fmt.Sprintf("verified policy %s has changed in memory: %v", l.hash, err))
 	}
 

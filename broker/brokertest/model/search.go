@@ -2,7 +2,8 @@ package model
 
 import "slices"
 
-// World is everything that was ever really signed. Brokers that lie can put any of it into a grant proof.
+// World holds every message that was ever signed. A compromised broker cannot forge a message, but it can put any of
+// these into a grant proof.
 type World struct {
 	Published Published // every key that the host may have fetched from an identity provider
 	messages  []*message
@@ -63,8 +64,8 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 	return best, until, OK
 }
 
-// allowsOnHost is like Allows, with a check that only hosts make: an SSO token cannot claim an account that is excepted
-// from listed_keys_only.
+// allowsOnHost is like Allows, with one more check that only hosts make. An SSO user whom the policy does not list gets
+// no account of their own if their token names an account in listed_keys_only.except.
 func (g Grant) allowsOnHost(u Use) Reason {
 	_, listed := g.request.policy.People[g.Person]
 	if only := g.request.policy.ListedKeysOnly; !listed && only != nil && hasAccount(only.Except, g.Account) {
@@ -90,8 +91,9 @@ func (v *HostView) MayLast(grantID string, u Use) (until Time) {
 	return until
 }
 
-// continues reports whether an extension can keep a session alive: it is for the same holder and role, and it leaves no
-// gap. The windows may have met under an earlier revision.
+// continues reports whether an extension keeps a session of the extended grant alive. The extension must have the same
+// holder and role, and must start no later than the grant ends. It is enough if that was true under an earlier policy
+// revision.
 func (v *HostView) continues(extension *message, u Use) bool {
 	for n := len(v.chain); n > 0; n-- {
 		for _, first := range v.windows(v.chain[:n], extension.Extends, u) {
@@ -105,14 +107,17 @@ func (v *HostView) continues(extension *message, u Use) bool {
 	return false
 }
 
-// hasSameHolder reports whether two requests come from the same holder. Unlisted keys must be equal too, or one CI job
-// could extend another job's grant.
+// hasSameHolder reports whether two requests come from the same user or CI job. If the policy does not list the signing
+// keys, both requests must also be signed by the same key. CI jobs share a name, so one job could otherwise extend
+// another job's grant.
 func (r request) hasSameHolder(other request) bool {
 	return r.Person == other.Person && r.by.listed == other.by.listed &&
 		(r.by.listed || r.signature.Key == other.signature.Key)
 }
 
-// windows returns each way in which a grant can cover a session on this host, with Until set to its end here.
+// windows returns every version of a grant that allows the session u on this host. There can be several, because each
+// choice of approvals may give a different window. In each result, Until is the time at which the grant ends on this
+// host.
 func (v *HostView) windows(c Chain, grantID string, u Use) (found []Grant) {
 	for _, m := range filter(v.world.messages, func(m *message) bool { return m.grantID == grantID }) {
 		grants, _ := v.grantsOf(c, m, v.world.messages)
@@ -127,8 +132,9 @@ func (v *HostView) windows(c Chain, grantID string, u Use) (found []Grant) {
 	return found
 }
 
-// grantsOf returns the grants that a request yields for each quorum-sized subset of its decisions. Brokers can leave
-// out any decision, and larger subsets need not be tried, because an extra decision can only take access away.
+// grantsOf returns every grant that brokers could build from a request by choosing which decisions to show. It tries
+// only the sets of decisions that are exactly as large as the quorum, because an extra decision can only take access
+// away.
 func (v *HostView) grantsOf(c Chain, m *message, usable []*message) (grants []Grant, why Reason) {
 	if v.ended[m.grantID] {
 		return nil, Ended
@@ -154,7 +160,8 @@ func (v *HostView) grantsOf(c Chain, m *message, usable []*message) (grants []Gr
 	return grants, OK
 }
 
-// withKey adds a key to a grant if the holder has asked for a certificate for it. It takes the oldest such message.
+// withKey adds a key to a grant if the holder has signed a certificate request for that key. If there are several such
+// requests, it uses the oldest.
 func (v *HostView) withKey(g Grant, key string, usable []*message) Grant {
 	best := g
 	for _, m := range usable {

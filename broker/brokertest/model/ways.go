@@ -35,7 +35,8 @@ var AllWays = []Way{
 	WaySudo, WayFurtherCertificate, WayExtension, WayAdminRole,
 }
 
-// ways names the features that the grant relies on. It decides nothing.
+// ways lists the policy features that the grant relies on, so that tests can count them. The result does not affect
+// access.
 func (g Grant) ways(seated []approval) []Way {
 	r := g.request
 	role := g.Rights

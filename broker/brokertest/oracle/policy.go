@@ -115,7 +115,8 @@ func meetsDemands(role Role, a Terms) bool {
 		(role.Ticket == "" || (begins && len(digit) == 1 && digit >= "0" && digit <= "9"))
 }
 
-// preapproved reports whether the requester is active on every host when the window begins.
+// preapproved reports whether the request needs no approval because the role's Active list covers the requester, on
+// every requested host, at the start of the window.
 func (p Policy) preapproved(role Role, a Terms) bool {
 	return !slices.ContainsFunc(a.Hosts,
 		func(host string) bool { return p.covering(role.Active, a.Person, host, a.begins()) == nil })

@@ -94,7 +94,7 @@ func TermsOf(r statement.Request) Terms {
 		IsExtension: r.Extends != "", Revision: int(r.Policy.Revision)}
 }
 
-// ApprovalOf returns the approval of a signed decision.
+// ApprovalOf converts a signed decision to the oracle's Approval type.
 func ApprovalOf(d statement.Decision) Approval {
 	return Approval{Person: string(d.Person), Created: int64(d.Created), Until: int64(d.NotAfter), Reason: d.Reason,
 		Hosts: names(d.Hosts), Duration: int64(d.Duration)}

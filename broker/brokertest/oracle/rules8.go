@@ -2,7 +2,8 @@ package oracle
 
 import "slices"
 
-// This file has the rules of version 8 that involve several requests, or that reach beyond one request's lifetime.
+// This file models the behaviour that rules version 8 added and that does not fit into the life of a single request:
+// extensions, hooks, key blocks and restores.
 
 // longestSession is how long, in seconds, a session can last under any number of extensions.
 const longestSession = 28 * 24 * 60 * 60
@@ -42,7 +43,8 @@ func (g *Extended) IsKept(now int64) bool {
 	return isRecent(g, longestSession) && g.any(func(one *Extended) bool { return isRecent(one, 0) })
 }
 
-// CanMeetDemand reports whether a role's approvers can give the approvals that it needs and those that a hook demands.
+// CanMeetDemand reports whether a role has enough approvers, not counting the requester, to give both the approvals
+// that the role needs and the extra approvals that a hook has demanded.
 func CanMeetDemand(approvers []string, requester string, needed, demanded int) bool {
 	if slices.Contains(approvers, requester) {
 		needed++

@@ -2,8 +2,9 @@ package oracle
 
 import "slices"
 
-// Each method here models one kind of signed message. It returns the updated request, or all the kinds of refusal that
-// would be correct.
+// Each method here models how brokers handle one kind of signed message, and returns the updated request. If the
+// message must be refused, the method returns every kind of refusal that applies. A broker may answer with any one of
+// them.
 
 // File decides a new request, given the existing requests and the rules version in force.
 func (p Policies) File(a Terms, others []Request, now int64, rules int) (Request, []Kind) {
@@ -146,7 +147,8 @@ func (p Policies) end(r Request, person string, how State, may bool, now int64) 
 	return r, why
 }
 
-// checkLive refuses to change a grant that has ended, or that the user may not change.
+// checkLive returns the reasons to refuse a change to a grant: the grant does not exist or has ended, or the user lacks
+// permission. The caller passes that permission in the may parameter.
 func (p Policies) checkLive(r Request, person string, may bool, now int64) (why refusals) {
 	switch {
 	case r.State != Approved || !p.current().maySee(r.Terms, person):

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// On is true when tests run at full length. It is not a constant in a tagged file, because the linters, which set every
-// tag, would then compile all tests that use it a second time.
+// On is true when tests run at full length. The build tag is read at run time, instead of selecting a file that defines
+// a constant. The linters set every build tag, so such a file would make them compile all tests that use On a second
+// time.
 var On = hasSoakTag()
 
 func hasSoakTag() bool {

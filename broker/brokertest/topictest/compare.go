@@ -20,9 +20,11 @@ import (
 // revisions is the maximum length of the histories to try. It is enough to make two edits and undo them in any order.
 const revisions = 4
 
-// Compare runs a rule once normally, skipping revisions by topic, and once on every revision, and fails if the results
-// differ. It tries every short history in which each revision makes one of the edits or undoes it. Give it one edit for
-// each topic of the rule.
+// Compare checks that the rule function, which reads the policy history, does not skip any revision that matters. It
+// calls the function twice, once normally and once with skipping disabled, and fails the test if the results differ.
+//
+// It repeats this for every short history that can be built by making and undoing the given edits. Pass one edit for
+// each part of the policy (policy.Topic) that the function reads.
 func Compare(d *brokertest.Deployment, rule func(policy.Chain) any, edits ...Edit) {
 	d.T.Helper()
 	all := allTopics(d.Chain.Current())
@@ -49,7 +51,8 @@ func Compare(d *brokertest.Deployment, rule func(policy.Chain) any, edits ...Edi
 	}
 }
 
-// revise adds a revision with the edits that occur in steps an odd number of times.
+// revise appends a revision to the chain. Each element of steps is an index into edits, and switches that edit on or
+// off. The new revision contains the edits that end up switched on.
 func revise(d *brokertest.Deployment, c policy.Chain, edits []Edit, steps []int) policy.Chain {
 	isMade := make([]bool, len(edits))
 	for _, i := range steps {
@@ -77,7 +80,8 @@ func revise(d *brokertest.Deployment, c policy.Chain, edits []Edit, steps []int)
 	return next
 }
 
-// allTopics returns the topics of a policy, and those that the edits of this package add.
+// allTopics returns every policy.Topic that a test may change: the fixed sections of the policy, each role and user in
+// doc, and the labels of db1.
 func allTopics(doc *policy.Document) []policy.Topic {
 	all := []policy.Topic{
 		policy.TopicArchive, policy.TopicBreakglass, policy.TopicBrokers, policy.TopicIssuers, policy.TopicAdmins,
@@ -92,8 +96,9 @@ func allTopics(doc *policy.Document) []policy.Topic {
 	return all
 }
 
-// withTopics returns a chain in which every revision is marked as changing exactly these topics. It rewrites the output
-// of policy.Save, so that production code needs no switch to stop skipping revisions.
+// withTopics returns a copy of the chain in which every revision claims to have changed exactly the given parts of the
+// policy. Passing all topics thus disables the skipping of revisions. It works by editing the bytes from policy.Save,
+// so that production code needs no test-only switch.
 func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic) policy.Chain {
 	saved := policy.Save(c)
 	header, body, _ := strings.Cut(string(saved[:len(saved)-crc32.Size]), "\n")
@@ -132,8 +137,8 @@ func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic)
 	return loaded
 }
 
-// replaceTopics replaces the topic lines of a saved revision. It keeps lines that also carry data, such as a key's
-// owner.
+// replaceTopics rewrites a saved revision's list of changed topics, which has one topic per line. It keeps the lines
+// that store data as well, such as a key's owner.
 func replaceTopics(lines string, topics []policy.Topic) (replaced []byte) {
 	for line := range strings.SplitSeq(lines, "\n") {
 		if !strings.HasSuffix(line, " ") || strings.HasPrefix(line, "pins ssh-") {

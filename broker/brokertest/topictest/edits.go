@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// Edit changes one topic of a policy.
+// Edit changes one part of a policy (one policy.Topic), such as a role or the pools.
 type Edit func(*policy.Document)
 
 // Role changes the role db-admin.
@@ -28,8 +28,8 @@ func Pool(name statement.PoolName, change func(*policy.Pool)) Edit {
 	}
 }
 
-// Selecting lists edits that make db-admin cover db1 and the pool app, assuming that both start with the label
-// tier=web.
+// Selecting lists three edits that bring hosts into the role db-admin: widening the role to all hosts, relabelling the
+// pool app, and relabelling the host db1. The pool and the host must start with the label tier=web.
 var Selecting = []Edit{
 	Role(func(r *policy.Role) { r.Hosts = policy.Selector{Any: true} }),
 	Pool("app", func(p *policy.Pool) { p.Labels = map[string]string{"tier": "db"} }),
@@ -41,7 +41,8 @@ var Selecting = []Edit{
 // Operator makes erin an operator.
 func Operator(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "erin"} }
 
-// Pins pins a signature of erin's key, unless she is an operator.
+// Pins changes the policy's Pins section, by adding a dummy entry for erin's key. It does nothing while erin is an
+// operator, because pins are meant for the keys of former operators.
 func Pins(doc *policy.Document) {
 	if !doc.MayBe(statement.Operator, "erin") {
 		doc.Pins = map[statement.Key][]policy.Pin{doc.People["erin"].Keys[0]: {"AAAAAAAAAAAAAAAAAAAAAA"}}
@@ -59,7 +60,7 @@ func Custodians(names ...policy.CustodianName) Edit {
 	}
 }
 
-// Recordings makes brokers keep recordings for the given number of days.
+// Recordings returns an edit that sets how many days brokers keep session recordings.
 func Recordings(days statement.Seconds) Edit {
 	return func(doc *policy.Document) {
 		brokertest.WithRecordings(doc)

@@ -42,8 +42,8 @@ const ResetHint = "pim-ssh host list --reset, once an auditor confirms that pim-
 
 // Store is a snapshot of the saved hosts at the time of Open, plus the caller's changes.
 type Store struct {
-	// Err is set once something is unreadable in both copies. That looks like a missing value, so callers must check Err
-	// before they trust a result.
+	// Err is set if some data is unreadable in both copies of the store. Lookups treat such data as missing, so callers
+	// must check Err before they trust a result.
 	Err error
 
 	dir         string
@@ -137,8 +137,9 @@ func (s *Store) open(unsaved *Unsaved) {
 	}
 }
 
-// openReplicas opens both copies. Readers take no lock, so a slow reader may catch each copy just as its base is being
-// replaced. If both look damaged, it therefore retries until two attempts give the same result.
+// openReplicas opens both copies of the store. Readers take no lock, so a copy can look damaged just because a writer
+// is replacing its files. If both copies look damaged, it retries, and believes the damage only when two attempts in a
+// row give the same result.
 func (s *Store) openReplicas() []replica {
 	var before []replica
 	for {
@@ -297,7 +298,7 @@ func (s *Store) write(changes lines) error {
 	top[versionKey] = version
 	text := top.encode()
 	s.closeFiles() // Windows cannot replace an open file
-	// The copy that is known to be intact is replaced last.
+	// Write s.copies[0] last. It is known to be intact, so one good copy remains if the write is interrupted.
 	for _, r := range slices.Backward(s.copies) {
 		path := filepath.Join(s.dir, r.name)
 		write := atomicfile.WriteNoDirSync

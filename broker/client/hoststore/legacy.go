@@ -42,7 +42,8 @@ func (s *Store) importLegacy() {
 		case strings.HasPrefix(pattern, "~"), values == "-\n": // skip index lines and deleted hosts
 		case values == "\n":
 			state.Pools = append(state.Pools, policy.NamePattern(pattern))
-		// Skip a line that the index contradicts, because it is left over from an earlier machine.
+		// Import the host, unless the old file's index lists different addresses for its name. Such a line is left over
+		// from an earlier machine with that name.
 		case indexed == "" || strings.HasPrefix(indexed, key+"\t"):
 			s.importHost(names, values)
 		}
@@ -51,8 +52,8 @@ func (s *Store) importLegacy() {
 	state.Listed, _ = strconv.ParseUint(strings.TrimSpace(s.legacyText("hosts-listed")), 10, 64)
 	state.PoolsListed, _ = statement.ParseTime(strings.TrimSpace(s.legacyText("pools-listed")))
 	_ = json.Unmarshal([]byte(s.legacyText("hosts-progress")), &state.Progress)
-	// Release 0.4.0 may have skipped a removal when it saved its position, so reset the position and fetch all changes
-	// again.
+	// Discard the saved audit log position, so that all host changes are fetched again. Release 0.4.0 could advance
+	// that position past a host removal that it had not applied.
 	state.Progress = Progress{IsLarge: state.Progress.IsLarge}
 	importTable(s, LeftPool, "pools-left")
 	importTable(s, FormerHosts, "hosts-former")
@@ -107,7 +108,8 @@ func importTable[V any](s *Store, table Table[statement.HostName, V], file strin
 	}
 }
 
-// legacyLines returns the values of each key, one on each line.
+// legacyLines parses a file of "KEY VALUE" lines from an earlier release. If a key appears on several lines, its values
+// are concatenated, each with its newline.
 func (s *Store) legacyLines(file string) lines {
 	all := lines{}
 	for line := range strings.Lines(s.legacyText(file)) {

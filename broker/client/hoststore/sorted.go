@@ -64,7 +64,8 @@ func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
 		middle := (offset + high) / 2
 		r.Reset(io.NewSectionReader(file, middle, file.Size()))
 		skipped := len(readLine(r))
-		// Damage cannot mislead the search, because the loop below checks the line where it ends.
+		// The binary search does not verify checksums. That is safe, because the second loop verifies every line that
+		// it reads, starting with the line that the search found.
 		start, err := r.Peek(checksumSize + len(prefix))
 		if err == nil && string(start[checksumSize:]) < prefix {
 			offset = middle + int64(skipped)

@@ -1,12 +1,13 @@
-// Package hoststore keeps all that a client has verified about hosts. Reading or changing one host costs the same in a
-// fleet of any size. It verifies no signatures itself.
+// Package hoststore saves on disk what a client has verified about hosts. The cost of reading or changing one host does
+// not grow with the size of the fleet. The package verifies no signatures itself.
 //
-// Lost data cannot be recovered from the brokers: a lying broker would leave out removals and newer keys, and
-// break-glass runs without brokers. So every line has a checksum, and the store is kept twice. Either copy can repair
-// the other. If both are damaged, reads fail until the user resets the store.
+// The store is more than a cache, because lost data cannot safely be fetched again. A compromised broker could leave
+// out removals and newer keys, and break-glass access must work without brokers. So every line has a checksum, and
+// there are two copies of the store, each of which can repair the other. If both are damaged, reads fail until the user
+// resets the store.
 //
-// Read tables.go and hosts.go first, which have the content. files.go opens and saves it, sorted.go is the format, and
-// legacy.go imports the files of earlier releases.
+// Read tables.go and hosts.go first, which define what is stored. files.go opens and saves the store, sorted.go defines
+// the file format, and legacy.go imports the files of earlier releases.
 package hoststore
 
 import (
@@ -31,11 +32,14 @@ const (
 	Removals Table[statement.Key, *statement.Proof] = "removal:"
 	// FormerHosts has, for each name, the machine that was removed last.
 	FormerHosts Table[statement.HostName, Former] = "former:"
-	// RemovedTokens has, for each name in a pool, when the newest token of a removed machine was issued.
+	// RemovedTokens maps the name of a removed pool host to the time at which its enrolment token was issued. If
+	// several machines with that name were removed, it holds the latest such time.
 	RemovedTokens Table[statement.HostName, statement.Time] = "token:"
-	// LeftPool has the enrolment time of each host that was seen to leave its pool after State.PoolsListed.
+	// LeftPool holds the hosts that have left their pool since the last full host list (see State.PoolsListed). The
+	// value is the host's enrolment time, so that a broker cannot present the same enrolment again.
 	LeftPool Table[statement.HostName, statement.Time] = "left:"
-	// Rejected has the hosts about which a broker showed something that did not verify. They are fetched again.
+	// Rejected is the set of hosts whose data from a broker failed verification. The client fetches these hosts again
+	// later.
 	Rejected Table[statement.HostName, bool] = "rejected:"
 
 	states Table[string, State] = "state"
@@ -60,18 +64,24 @@ type Former struct {
 // State is what the client knows about the fleet as a whole.
 type State struct {
 	Progress Progress
-	Pools    []policy.NamePattern // the pools' name patterns; only used to make ssh look up newly enrolled hosts
+	// Pools holds the pools' name patterns, such as web-*. Their only use is to let ssh recognise the name of a pool
+	// host that the client has not fetched yet.
+	Pools []policy.NamePattern
 	// Addresses is the policy's host_addresses at the time when the saved hosts' Names were last updated.
 	Addresses map[statement.HostName][]string `json:",omitempty"`
 	// Listed is the newest policy revision under which the whole list was verified; 0 if it never was.
 	Listed uint64
 	// KnewFleet says that a full host list was saved at some time. Releases before 0.3.0 did so without setting Listed.
 	KnewFleet bool
-	// PoolsListed is the time of the newest pool enrolment in the last full list whose hosts were all accepted. Brokers
-	// accept an enrolment only within a minute of signing, so a host with an older enrolment was either on that list or
-	// had left. This keeps brokers from bringing back a past host, without storing every host that ever left.
+	// PoolsListed is a cutoff: the client refuses an unknown pool host whose enrolment is older. This keeps brokers
+	// from bringing back a host that has left, without the client having to remember every such host.
+	//
+	// The value is the time of the newest pool enrolment in the last full host list that was accepted completely.
+	// Brokers accept an enrolment only within a minute of signing, so a host with an older enrolment was either on that
+	// list or had already left.
 	PoolsListed statement.Time
-	// PrunedUntil is the time up to which removals of pools' hosts were dropped.
+	// Old removals of pool hosts are deleted from the store. PrunedUntil is the latest expiry time (NotAfter) among the
+	// deleted removals.
 	PrunedUntil statement.Time
 	// ChangedAt is when a host or a pool last changed.
 	ChangedAt time.Time

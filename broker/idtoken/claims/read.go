@@ -61,9 +61,11 @@ func ReadSignIn(doc *policy.Document, h statement.Head, key statement.Key) (*pol
 	return s, nil
 }
 
-// maxBackdated is how far a token's auth_time may be after its iat, because Entra ID backdates iat by five minutes. The
-// later of the two times decides only how fresh a login is. The session's end is computed from the earlier time, so
-// that raising the policy's format version extends no grant.
+// maxBackdated is how much later a token's login time (auth_time) may be than its issue time (iat). Entra ID backdates
+// iat by five minutes, so its logins appear to happen after the token was issued.
+//
+// The later time is used only to judge how recent the login is. The session's end is still computed from the earlier
+// time, as in older policy formats, so that upgrading the format does not lengthen any grant.
 const maxBackdated statement.Seconds = 5 * 60
 
 func sessionLength(doc *policy.Document, s *policy.SignIn) statement.Seconds {

@@ -11,8 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file reads a user's ID token. The cases marked isOld are the refusals of release 0.3.0. They must stay, in this
-// order, for policies before policy.SSOVersion, because audit logs contain them and are replayed.
+// This file reads a user's ID token. The checks that depend on isOld reproduce the stricter behaviour of release 0.3.0,
+// for policy formats before policy.SSOVersion. Do not remove or reorder them: existing audit logs contain their
+// refusals, and replaying a log must give the same results.
 
 // readUser checks a user's ID token and fills in s. The token's nonce binds it to the signing key.
 func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, commitment string) error {
@@ -95,9 +96,9 @@ func readName(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, isO
 	return readAccount(s, doc, account, isOld)
 }
 
-// readAccount sets the user's account from the token's claim, or leaves it empty if the claim is unusable. It refuses
-// an account that belongs to a user listed in the policy: both would be the same person, who must not get a second
-// identity.
+// readAccount sets an SSO user's Unix account from the token's claim, or leaves it empty if the claim is unusable. It
+// refuses the login if the account belongs to a user in the policy. The SSO user would then be that same person, and
+// nobody may have two identities.
 func readAccount(s *policy.SignIn, doc *policy.Document, claimed string, isOld bool) error {
 	account, err := statement.ParseAccount(claimed)
 	owner, isTaken := doc.AccountOwner(account)

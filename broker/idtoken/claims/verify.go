@@ -21,7 +21,8 @@ func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn
 		return nil, err
 	}
 
-	// A later revision must not extend the session, so the shortest length since the signer's revision applies.
+	// Use the shortest session length that the policy has had since the revision that the message names. Raising the
+	// length in a later revision must not extend an existing session.
 	start := s.Until.Add(-sessionLength(c.Current(), s))
 	for doc := range c.Versions(h.Policy.Revision, policy.TopicIssuers) {
 		if length := sessionLength(doc, s); length > 0 {

@@ -19,8 +19,10 @@ import (
 const AudienceVariable = "PIM_SSH_AUDIENCE"
 
 const (
-	timeout   = time.Minute // the command is killed after this time, so that it cannot hang its caller
-	maxOutput = 64 << 10    // above the token size limit, so that the verifier can report the actual size
+	timeout = time.Minute // the command is killed after this time, so that it cannot hang its caller
+	// maxOutput is larger than any valid token. An oversized token thus reaches the verifier, whose error states the
+	// token's real size.
+	maxOutput = 64 << 10
 	maxShown  = 500
 )
 

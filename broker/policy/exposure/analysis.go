@@ -91,7 +91,7 @@ func (r role) demandOfActive() demand { return demand{ssoAt: r.SignIn} }
 
 func (d demand) needsSSO() bool { return d.ssoWithMFA || d.ssoAt != "" }
 
-// isMetBy reports whether a listed key alone meets the demand.
+// isMetBy reports whether a user can meet the requirement with only a key from the policy, without an SSO login.
 func (d demand) isMetBy(isSecurityKey bool) bool {
 	return !d.needsSSO() && (isSecurityKey || !d.securityKey)
 }
@@ -113,13 +113,13 @@ func (r role) issuersFor(person statement.Person, d demand) (issuers []statement
 // requester is somebody who can make a request that needs the role's approvals.
 type requester struct {
 	name policy.Name
-	// waits is how long this requester's request can wait and still become a grant. That limits which fallback
-	// approvers apply.
+	// The longest that this requester's request can stay pending and still be granted. Fallback approvers may approve
+	// only after a request has waited for some time, so this decides which of them count.
 	waits statement.Seconds
 }
 
-// waitsWith returns how long a request can wait for approval, given the lifetime of the requester's token. It allows
-// for a token that is dated slightly after its request.
+// waitsWith returns the longest that a request can wait for approval before the requester's SSO token expires. That is
+// slightly more than the token's lifetime, because the token may be dated up to MaxAhead after the request.
 func waitsWith(lasts statement.Seconds) statement.Seconds { return lasts + statement.MaxAhead - 1 }
 
 // providedRequesters returns the directory groups and workload identities that can request the role.
@@ -179,7 +179,8 @@ func (r role) approvalsFrom(people []statement.Person, parts []policy.Part, of r
 	})
 }
 
-// mostApprovalsFrom returns the maximum of approvalsFrom over all requesters, for the role's whole quorum.
+// mostApprovalsFrom returns the largest number of the role's required approvals that the given users could provide for
+// a single request, whoever the requester is.
 func (r role) mostApprovalsFrom(people []statement.Person) (most int) {
 	if len(people) == 0 {
 		return 0
@@ -188,7 +189,9 @@ func (r role) mostApprovalsFrom(people []statement.Person) (most int) {
 	for _, of := range r.allRequesters() {
 		most = max(most, r.approvalsFrom(people, parts, of))
 		if of.waits >= r.Pending && !slices.Contains(people, statement.Person(of.name)) {
-			break // no other requester could get more approvals
+			// This requester is the best case: their request can wait for every fallback approver, and they are not one
+			// of the approvers themselves.
+			break
 		}
 	}
 	return most

@@ -1,10 +1,10 @@
-// Package exposure works out what a compromised identity provider, mobile approval server or operator key could do under
-// a policy.
+// Package exposure works out what a compromised identity provider, mobile approval server or operator key could do
+// under a policy. It assumes that the brokers are compromised too, so it ignores what only they check, such as TOTP
+// codes, hours, networks and hooks.
 //
-// It only informs: package policyfile turns its results into the sentences of pim-ssh policy check, and package lint
-// into warnings. It assumes the worst about the brokers, so it ignores what only they check, such as TOTP codes, hours,
-// networks and hooks. policy.Document.Exposure is a different thing: the released rule that decides which roles need
-// trusts, which must never change.
+// The results are only shown to users: package policyfile prints them for pim-ssh policy check, and package lint turns
+// them into warnings. Do not confuse this package with policy.Document.Exposure. That method decides which roles need
+// the "trusts" setting for the policy to be valid, so its results must never change.
 //
-// Package brokertest/differential compares every result with a search that holds the compromised keys.
+// Package brokertest/differential tests every result against a simulated attacker who holds the compromised keys.
 package exposure

@@ -15,7 +15,8 @@ type Management string
 const (
 	ManagesNever Management = "never" // the key lacks the MFA that operators need
 	ManagesAlone Management = "alone"
-	// The key's owner is only eligible for an operator role, which the key alone cannot obtain. Only brokers check that.
+	// ManagesWithGrant means that the key's owner is an operator only during a grant of an operator role, and the key
+	// alone cannot obtain that grant. Only brokers check whether such a grant is active.
 	ManagesWithGrant Management = "with-grant"
 )
 

@@ -11,9 +11,13 @@ import (
 // sign with every passkey, by misusing a user's tap or by substituting its own key at enrolment. The policy does not
 // show whether a passkey is synced, so every passkey is counted as a security key.
 type Page struct {
-	Approves  int                    // how many approvals of one request the server could give
-	Revokes   bool                   // the server could revoke grants, and deny requests if an approver has a passkey
-	OpensWith []statement.IssuerName // providers that could obtain the role only with the server's help; sorted
+	Approves int // how many approvals of one request the server could give
+	// Revokes is true if the server could revoke the role's grants. If an approver has a passkey, the server could also
+	// deny requests.
+	Revokes bool
+	// OpensWith lists the identity providers that could obtain the role together with the server, but not alone. It is
+	// sorted.
+	OpensWith []statement.IssuerName
 }
 
 // Page returns what a compromised mobile approval server could do to a role.

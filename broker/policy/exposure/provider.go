@@ -17,13 +17,14 @@ type Provider struct {
 	ApprovesAll bool `json:"approves_all,omitzero"` // could give every approval that a request needs
 	Reviews     bool `json:"reviews,omitzero"`      // could review emergency grants as an approver
 	LocksOut    bool `json:"locks_out,omitzero"`    // could lock out listed users who need SSO for the role
-	FakesMFA    bool `json:"fakes_mfa,omitzero"`    // could fake a listed user's MFA for a thief of their key
+	FakesMFA    bool `json:"fakes_mfa,omitzero"`    // could help the thief of a listed user's key to pass MFA
 }
 
 // issuers is the set of identity providers whose tokens one attacker can sign.
 type issuers []statement.IssuerName
 
-// SharingKeys returns the other issuers whose tokens an issuer's keys can sign, sorted.
+// SharingKeys returns the other identity providers that have a signing key or key URL in common with the given
+// provider, sorted. Whoever compromises this provider can forge their tokens too.
 func (a Analysis) SharingKeys(name statement.IssuerName) (others []statement.IssuerName) {
 	own := a.doc.Issuers[name]
 	isOwn := func(key idtoken.Key) bool {
@@ -73,14 +74,15 @@ func (a Analysis) Providers(name statement.RoleName) map[statement.IssuerName]Pr
 	return all
 }
 
-// RequestsAs returns the directory groups and workload identities as which a compromised issuer could request a role.
+// RequestsAs returns the SSO groups and workload identities that a compromised identity provider could impersonate in
+// order to request a role.
 func (a Analysis) RequestsAs(name statement.RoleName, issuer statement.IssuerName) []policy.Name {
 	r := a.role(name)
 	return a.controlledWith(issuer).among(a.doc, slices.Concat(r.requesters, r.active))
 }
 
 // exposureTo returns what an attacker who controls the given identity providers could do to the role. The last argument
-// is the result of longestWait for all of the role's requesters.
+// is the longest that any request for the role can stay pending, which decides which fallback approvers count.
 func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 	p.Opens = r.opensFor(held)
 	p.Asks = p.Opens || len(r.requestersOf(held)) > 0
@@ -109,7 +111,8 @@ func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 	return p
 }
 
-// opensFor reports whether the issuers could obtain the role with nobody's help.
+// opensFor reports whether an attacker who controls the given identity providers could obtain the role without anyone's
+// help.
 func (r role) opensFor(held issuers) bool {
 	own := r.requestersOf(held)
 	return len(held.among(r.doc, r.active)) > 0 || (len(own) > 0 && len(r.partsBeyond(held, longestWait(own))) == 0)
@@ -121,21 +124,22 @@ func (r role) requestersOf(held issuers) []requester {
 	})
 }
 
-// partsBeyond returns the parts of the quorum that the issuers cannot fill for a request of this age.
+// partsBeyond returns the parts of the quorum that an attacker who controls the given identity providers could not
+// approve. The request's age decides which fallback approvers count.
 func (r role) partsBeyond(held issuers, age statement.Seconds) []policy.Part {
 	return slices.DeleteFunc(r.Quorum(), func(part policy.Part) bool {
 		return len(held.among(r.doc, r.approversOf(age, part))) > 0
 	})
 }
 
-// Auditor is how a compromised identity provider could become an auditor with nobody's help.
+// Auditor describes how a compromised identity provider could get an auditor's rights without anyone's help.
 type Auditor struct {
 	Issuer statement.IssuerName `json:"issuer"`
 	Groups []policy.Name        `json:"groups,omitempty"` // the provider's groups that the policy lists as auditors
 	Roles  []statement.RoleName `json:"roles,omitempty"`  // admin roles that the provider could obtain
 }
 
-// Auditors returns the issuers that could act as auditors, sorted.
+// Auditors returns the identity providers that could get an auditor's rights if they were compromised, sorted by name.
 func (a Analysis) Auditors() (all []Auditor) {
 	for _, issuer := range a.issuerNames() {
 		held := a.controlledWith(issuer)
@@ -156,7 +160,8 @@ func (a Analysis) Auditors() (all []Auditor) {
 type Pool struct {
 	Pool   statement.PoolName   `json:"pool"`
 	Issuer statement.IssuerName `json:"issuer"`
-	Roles  []statement.RoleName `json:"roles"` // roles whose users could connect to such a machine
+	// Roles lists the roles that cover the pool. Their users could end up connecting to the attacker's machine.
+	Roles []statement.RoleName `json:"roles"`
 }
 
 // Pools returns the pools that issuers could enrol machines in, sorted by pool and issuer.

@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// Reasons why a sudo rule for a well-known program lets the user run any command, even with fixed arguments.
+// Explanations for warnings about sudo rules. Each says how a kind of program lets its user run arbitrary commands,
+// even if the rule fixes the program's arguments.
 const (
 	givesShell    = "can start a shell"
 	runsOthers    = "can run other programs named in its arguments or files"

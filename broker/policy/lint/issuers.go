@@ -23,7 +23,8 @@ var rotating = []string{github, google, "login.microsoftonline.com", "okta.com",
 // changeableClaims are those that OpenID Connect lets a provider change, or give to somebody else later.
 var changeableClaims = strings.Fields("preferred_username email upn unique_name name nickname given_name family_name")
 
-// idClaims maps each CI claim that holds a reusable name to the claims that identify the same thing by a permanent ID.
+// idClaims lists the claims of CI tokens that hold a name, such as a repository's, which someone else could register
+// later. Each maps to the claims that hold a permanent ID and are safe to match on.
 var idClaims = map[string][]string{
 	"repository":       {"repository_id"},
 	"repository_owner": {"repository_owner_id", "repository_id"},
@@ -130,7 +131,8 @@ func (l *linter) machines(used []policy.Name) {
 	}
 }
 
-// claimsOfJobs warns of claims that somebody else's job could have too.
+// claimsOfJobs warns if a workload identity's claims are so loose that a CI job from another branch or repository could
+// match them.
 func (l *linter) claimsOfJobs(path []string, m policy.Machine) {
 	hasAny := func(claims ...string) bool {
 		return slices.ContainsFunc(claims, func(claim string) bool { return m.Claims[claim] != "" })

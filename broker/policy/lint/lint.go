@@ -122,7 +122,9 @@ func (l *linter) breakglass() {
 			"can become root on an enforcing host; add custodians")
 		return
 	case b == nil:
-		return // policies from 0.1.0 have no breakglass section, and `policy check --strict` must not fail in existing scripts
+		// Do not warn about the missing section. Policies from release 0.1.0 have none, and a new warning would make
+		// `policy check --strict` fail in existing scripts.
+		return
 	case b.IsOneKey():
 		l.warn(below(path, "needed"), "is 1: whoever steals that key can open every host, and without it break-glass is "+
 			"unusable; list three custodians and require two")
@@ -203,7 +205,8 @@ func (l *linter) withoutSecurityKey(path []string, names []policy.Name, what str
 	}
 }
 
-// ended warns of expired eligibility, and of dated eligibility for a user or group that is permanently eligible anyway.
+// ended warns of eligibility entries that have no effect. Either the entry has expired, or its user or group is
+// permanently eligible anyway.
 func (l *linter) ended(path []string, role policy.Role, now statement.Time) {
 	over := 0
 	for i, e := range append(slices.Clone(role.Dated), role.Active...) {
@@ -237,9 +240,9 @@ func (l *linter) commands(at []string, rule policy.SudoRule) {
 	}
 }
 
-// sudoFrom warns if another role grants this role's sudo_from account without the sudo rules. A holder of that other
-// role can change the account's files, such as .bashrc, and so run commands in the shell of the next user who has the
-// rules.
+// sudoFrom warns if this role's sudo rules work from a shared account (sudo_from) that another role also gives access
+// to. A holder of the other role could put commands in that account's .bashrc. They would run at the next login of a
+// holder of this role, and could use the sudo rules.
 func (l *linter) sudoFrom(path []string, role policy.Role) {
 	if role.SudoFrom == "" {
 		return

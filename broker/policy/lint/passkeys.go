@@ -21,7 +21,8 @@ func (l *linter) passkeys(path []string, name statement.RoleName) {
 		l.warn(path, "lets %s and the mobile approval server together obtain this role without any user's SSH key: "+
 			"require a listed user's approval that no passkey can give", issuer)
 	}
-	// Do not warn if the role needs only one approval, because no lower setting would still allow passkeys.
+	// Warn if passkeys can give all of the role's approvals. A role with a single approval is exempt, because the only
+	// fix would be to forbid passkeys entirely.
 	if slots := policy.Slots(role.Quorum()); slots > 1 && role.Passkeys == slots {
 		l.warn(path, "allows all %d approvals by passkey, so a compromised mobile approval server could give "+
 			"all of them: set it to %d", slots, slots-1)

@@ -8,11 +8,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// UnpinnedKeys returns the operator keys whose earlier signatures need pinning, sorted. The next revision would not
-// accept those signatures, because the key no longer belongs to an operator or now needs stronger MFA. Keys that have
-// been pinned since are left out.
+// UnpinnedKeys returns the current and former operator keys whose past signatures the next revision would no longer
+// accept, sorted. That happens if the key no longer belongs to an operator, or if operators now need stronger MFA.
+// Stewards should list (pin) such a key's genuine messages in the policy; see policy.Pin. Keys for which they have
+// already done so are left out.
 func UnpinnedKeys(chain policy.Chain, next *policy.Document) []statement.Key {
-	weakest := map[statement.Key]statement.Signer{} // for each key, the weakest kind of signature that was accepted
+	// For each operator key, a signature with the weakest MFA that any revision has accepted from it.
+	weakest := map[statement.Key]statement.Signer{}
 	for _, span := range chain.Spans(1, policy.TopicAdmins, policy.TopicPins) {
 		doc, _ := chain.At(span.Last)
 		for key := range doc.Pins {

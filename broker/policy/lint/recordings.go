@@ -52,8 +52,9 @@ func (l *linter) unrecordedRoles() {
 	}
 }
 
-// unrecordedWay returns an unrecorded role that gives full use of the account to a user who is also eligible for the
-// recorded role, or "" if there is none.
+// unrecordedWay looks for a role with which a user of the recorded role could avoid session recording. Such a role is
+// not recorded, and allows logins or unrestricted sudo to the same account on the same hosts. The result is "" if there
+// is none.
 func (l *linter) unrecordedWay(account statement.Account, recorded policy.Role) statement.RoleName {
 	givesAll := func(rule policy.SudoRule) bool {
 		return rule.As == account && slices.Contains(rule.Commands, policy.All)

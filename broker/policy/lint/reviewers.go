@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// reviewersSubjects warns of listed users who have no subject at an identity provider. Such a user could be the same
-// human as any of that provider's SSO users, so neither can review the other.
+// reviewersSubjects warns if the policy does not say which account (subject) a listed user has at an identity provider.
+// Any SSO user of that provider could then be the same person. Nobody may review their own access, so the listed user
+// and those SSO users cannot review each other.
 func (l *linter) reviewersSubjects() {
 	reviewers, reviewed := l.namesInReviews()
 	for _, issuer := range slices.Sorted(maps.Keys(l.doc.Issuers)) {

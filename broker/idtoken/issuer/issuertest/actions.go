@@ -63,7 +63,8 @@ func (a *Actions) Token(t testing.TB, audience string, claims Claims) string {
 	return a.Sign(t, a.claims(audience, claims))
 }
 
-// FailNext answers the next requests for a token with 503, after which the toolkit asks again.
+// FailNext makes the given number of token requests fail with HTTP 503. GitHub's own client (actions/toolkit) retries
+// after that status.
 func (a *Actions) FailNext(requests int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -90,7 +90,8 @@ func (p *Provider) code(name string, query url.Values) (string, error) {
 	return back.Query().Get("code"), nil
 }
 
-// Redirect is Browse in a browser that cannot reach the client. It returns the URL that stays in the address bar.
+// Redirect is like Browse, but stops before the final redirect to the client's loopback address, and returns that URL.
+// It simulates a browser that cannot reach the client, where the user would see this URL in the address bar.
 func (p *Provider) Redirect(name, address string) (*url.URL, error) {
 	answer, err := p.get(name, address, func(next *http.Request, _ []*http.Request) error {
 		if next.URL.Scheme == "http" {

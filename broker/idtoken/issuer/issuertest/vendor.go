@@ -23,7 +23,8 @@ import (
 // Shape describes the documents of one vendor's identity provider, with the vendor's own URLs.
 type Shape struct {
 	Discovery Claims
-	// Keys has the key set at each URL. The mock adds n and e to each key, and fills in x5c if the key has that member.
+	// Keys maps each URL to templates for the JSON Web Keys that it serves. The mock adds the RSA modulus (n) and
+	// exponent (e) to each. If a template has an x5c member, the mock fills in a certificate.
 	Keys map[string][]Claims
 	Bits int // size of the RSA keys; 0 means 2048
 
@@ -73,8 +74,9 @@ func NewVendor(t testing.TB, shape Shape) *Vendor {
 	return v
 }
 
-// Local moves one of the vendor's URLs to the mock. Any host but the issuer's becomes part of the path, so that a URL
-// with a wrong host finds nothing.
+// Local rewrites one of the vendor's real URLs to point to the mock. If the URL's host is not the issuer's, it is kept
+// in the path: https://other.example/keys becomes MOCK/other.example/keys. A URL with the wrong host therefore gets a
+// 404.
 func (v *Vendor) Local(address string) string {
 	_, rest, _ := strings.Cut(address, "://")
 	if host := strings.Split(v.shape.Discovery["issuer"].(string), "/")[2]; strings.HasPrefix(rest+"/", host+"/") {
@@ -157,7 +159,7 @@ func (s Shape) signer(t testing.TB) jose.Signer {
 
 func (s Shape) keySet(t testing.TB, templates []Claims) Claims {
 	if len(templates) == 0 {
-		return Claims{} // as Authentik does
+		return Claims{} // like Authentik, omit the "keys" member if there are no keys
 	}
 	var keys []Claims
 	for _, template := range templates {
