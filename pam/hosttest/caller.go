@@ -107,9 +107,11 @@ type Caller struct {
 	took time.Duration // how long the last answer took, as measured by the child
 }
 
-// NewCaller starts a process with these uids; it ends with the test. The process starts in a later clock tick than
-// everything that the test did before: the agent refuses a sudo that began in the tick in which rules changed, and
-// lastChange may round that tick up.
+// NewCaller starts a process with these uids; it ends with the test.
+//
+// It first waits for two kernel clock ticks. The agent refuses a sudo that started in the same tick as a change to the
+// sudo rules, and may date such a change one tick late. Without the wait, the test's own setup could get the caller
+// refused.
 func NewCaller(t testing.TB, real, effective int) *Caller {
 	t.Helper()
 	called := realBoot() / system.Tick

@@ -28,11 +28,11 @@ type KeyServer struct {
 	server  *httptest.Server
 	keys    atomic.Pointer[[]byte]
 	Fetches atomic.Int32 // requests so far
-	// Answering is held for each answer. A test that holds it makes the provider slow.
+	// The server locks Answering while it answers a request. A test can lock it to simulate a slow identity provider.
 	Answering sync.Mutex
 }
 
-// NewKeyServer lists the key of a provider on loopback, for the length of the test.
+// NewKeyServer starts an HTTPS server on loopback that publishes the provider's key. It runs until the test ends.
 func NewKeyServer(t testing.TB, p *brokertest.Provider) *KeyServer {
 	s := &KeyServer{t: t}
 	s.List(p)
@@ -82,7 +82,8 @@ func (s *KeyServer) AddTo(doc *policy.Document, p *brokertest.Provider) {
 	doc.Roles["db-admin"] = role
 }
 
-// Dial connects to the server through a Unix socket, as a broker's key pipe does.
+// Dial returns a Unix socket that is tunnelled to the server. It stands in for the tunnel through a broker, by which a
+// real host reaches an identity provider.
 func (s *KeyServer) Dial() (*net.UnixConn, error) {
 	listener, err := net.Listen("unix", "@pim-test-"+brokertest.Nonce())
 	if err != nil {

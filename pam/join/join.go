@@ -223,8 +223,8 @@ func (m *Machine) claim(ctx context.Context, client *link.Client, line invite.Li
 	return err
 }
 
-// save stores the enrolment token. It marks the machine as unknown to the brokers until they accept the token, so that
-// another join code can still replace it.
+// save stores the enrolment token. It also writes UnknownHostFile, which stays until the brokers accept the token. If
+// they never do, that file lets root try again with another join code.
 func (m *Machine) save(in Invitation) error {
 	data, err := tokenfile.File{Chain: in.Chain.Export(), Token: in.letter.Token, Secret: in.letter.Key.Seed()}.Encode()
 	if err != nil {

@@ -25,7 +25,9 @@ func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.
 
 	name, listed := line.PoolIn(chain.Current())
 	if own, _, err := m.AgentDir.Policy(); err == nil && own.Place(chain.Ref()) == policy.Known {
-		name, listed = line.PoolIn(own.Current()) // a revoked join code must not replace a working key
+		// The host's own policy is at least as new, so check the join code against that. Otherwise a code that has been
+		// revoked could replace a working provisioning key.
+		name, listed = line.PoolIn(own.Current())
 	}
 	switch {
 	case !listed:

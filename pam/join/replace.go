@@ -20,7 +20,8 @@ import (
 type Replacement struct {
 	RunDir      string // the agent's run directory
 	IsEnforcing bool
-	Confirm     func(next *storage.AgentDir) error // called before the enrolment of an enforcing host is replaced
+	// Asks root to confirm before an enforcing host's enrolment is replaced; an error cancels the replacement.
+	Confirm func(next *storage.AgentDir) error
 
 	// The fields below apply only to a pool's join code. See pool.Machine.
 	Address   string
@@ -40,7 +41,8 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 		return m.resume(old, line)
 	}
 
-	// The new agent would end running sessions, possibly including this command's, and report them as its own.
+	// Refuse while sessions are running. The agent of the new host would kill them, possibly including the one that
+	// runs this command, and would report them under the new host's name.
 	if sessions, _ := os.ReadDir(r.RunDir + "/sessions"); len(sessions) > 0 {
 		return Invitation{}, broker.Refusef(broker.Denied, "log in at the console or through break-glass, end those "+
 			"sessions (if the agent is stopped, also run: rm "+r.RunDir+"/sessions/*), and repeat this command",
@@ -56,7 +58,9 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 	case r.IsEnforcing && in.Chain.Current().Breakglass == nil:
 		err = broker.Refusef(broker.Denied, "add custodians (pim-ssh doctor shows how), then "+newLineHint,
 			"this host enforces grants, and the join code's policy has no break-glass custodian")
-	case in.IsRepeated: // host.yaml does not have the route to the broker yet
+	// An earlier run was interrupted before it saved the route to the broker in host.yaml. Treat this as a first run,
+	// and check that the broker can be reached.
+	case in.IsRepeated:
 		in.IsRepeated = false
 		_, err = m.history(ctx, line)
 	case m.hasKeyOfOtherHost(ctx, old, in):
@@ -70,9 +74,11 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 	return in, err
 }
 
-// Replace enrols this machine as a new host if m.Replacement is set. Call it after Fetch. The state directory does not
-// change until the brokers have accepted the new host. Nothing is signed with the old identity, which a clone shares
-// with its original. Afterwards the caller continues as if it were resuming an interrupted join.
+// Replace enrols this machine as a new host if m.Replacement is set. Call it after Fetch.
+//
+// It enrols in a temporary state directory, and changes the real one only after the brokers have accepted the new host.
+// It signs nothing with the old identity key, because this machine may be a clone that shares the key with the
+// original. On success it sets in.IsRepeated, so the caller continues as if it were resuming an interrupted join.
 func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 	next := in.next
 	if next == nil {
@@ -97,8 +103,9 @@ func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
 	return m.AgentDir.CopyEnrolmentFrom(next.AgentDir, m.ID)
 }
 
-// hasKeyOfOtherHost reports whether two hosts of one deployment would share an SSH host key. If the original host is in
-// a pool, users' computers would then ignore that host.
+// hasKeyOfOtherHost reports whether this machine would join the same deployment under a new name, while sshd still has
+// a host key that was reported under the old name. Two hosts would then share that key. If the old host is in a pool,
+// users' computers would ignore it as a result.
 func (m *Machine) hasKeyOfOtherHost(ctx context.Context, old storage.Enrolment, in Invitation) bool {
 	token, _, _ := statement.OpenAs[statement.HostToken](in.letter.Token) // a pool's join code has no token
 	if old.TokenBody.Deployment != in.Chain.Deployment() || old.Host.Name == token.Name {

@@ -38,7 +38,7 @@ type Machine struct {
 	AgentDir  *storage.AgentDir
 	RunDir    string // where a failed renewal is noted
 	Uplink    link.Uplink
-	Broker    string // host:port to dial in place of the policy's addresses; may be empty
+	Broker    string // if set, the host:port to dial instead of the broker addresses in the policy
 	ID        statement.Hash
 	Hostname  string
 	Addresses func() []netip.Addr
@@ -56,8 +56,8 @@ const (
 	lastPause  = time.Minute
 )
 
-// renewAfter is the age at which an identity provider's token is replaced. Users can verify a host only while the
-// provider still publishes the key that signed its token.
+// renewAfter is the age at which a host replaces its token from the identity provider. Users verify the host by that
+// token, which stops working once the provider rotates its signing key.
 const renewAfter = statement.Day / 2
 
 // imageHint tells the user what to do on a clone of an enrolled machine.
@@ -103,7 +103,8 @@ func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain 
 		return unreached
 	}
 
-	// Create a new initial token on every attempt, until the brokers have checked this machine's clock against theirs.
+	// Create a new token on every attempt instead of reusing the saved one. A token is dated by this machine's clock,
+	// which may be wrong until the brokers have checked it against theirs.
 	file, err := m.newToken(ctx, chain, broker.Host{})
 	if err != nil {
 		return cmp.Or(unreached, err) // prefer the connection error, because a newer revision may admit this machine
@@ -168,13 +169,17 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	return age >= renewAfter || age < 0
 }
 
-// mayBeLostByRestore reports whether a restore from backup may have left the brokers with an older token of this host,
-// and so with an old address. Only renewed tokens matter: if the initial token was lost, the brokers do not know the
-// host, and the agent enrols it again.
+// mayBeLostByRestore reports whether the brokers may have lost this token, because they were restored from a backup
+// after it was created. They would then have an older token, possibly with an old address of this host.
+//
+// It returns false for the host's initial token. If that was lost, the brokers do not know the host at all, and the
+// agent enrols it again.
 func (m *Machine) mayBeLostByRestore(token statement.HostToken) bool {
 	restore, _ := m.AgentDir.LoadEpoch() // the agent repairs a damaged file
 	isRenewal := token.Admitted != 0
-	isInThePast := restore.Created < m.Clock.Now() // a restore dated in the future would make every new token due for renewal too
+	// Ignore a restore that is dated in the future. Every new token would be older than it, so the host would renew
+	// again and again.
+	isInThePast := restore.Created < m.Clock.Now()
 	return isRenewal && isInThePast && token.Created <= restore.Created
 }
 
@@ -193,8 +198,8 @@ func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enr
 	return m.AgentDir.LoadEnrolment()
 }
 
-// renew gets a new token, and saves it only after the brokers have accepted it. Until then, a host that the brokers
-// drop can enrol again with its previous token.
+// renew gets a new token, and saves it only after the brokers have accepted it. The previous token thus stays
+// available, in case the brokers drop the host meanwhile and it has to enrol again.
 func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
 	chain, err := trustroot.ForRenewal(ctx, m.open, chain)
 	if err != nil {

@@ -20,7 +20,7 @@ const failureFile = "pool-renewal-failed"
 // Failure says why the last token renewal failed. pim-hostd doctor reports it as a finding.
 type Failure struct {
 	Why        string `json:"why"`
-	OldAddress string `json:"old_address"` // the enrolled address, if the machine has another one now
+	OldAddress string `json:"old_address"` // the address in the host's token; set only if the machine's address has changed since
 }
 
 // commandError is an error of token_command. It has the command's output, which must stay out of the audit log.
@@ -36,7 +36,9 @@ func (m *Machine) noteRenewal(held storage.Enrolment, chain policy.Chain, failed
 		err = atomicfile.RemoveNoSync(path)
 	} else {
 		data, _ := json.Marshal(m.failureOf(held, chain, failed)) // cannot fail: Failure has only strings
-		err = os.WriteFile(path, data, 0o600)                     // not atomic, so that a full /run still gets an empty file
+		// Write in place, not atomically. If /run is full, this still creates an empty file, which LastFailure treats
+		// as a failure.
+		err = os.WriteFile(path, data, 0o600)
 	}
 	if err != nil {
 		m.Log.Error("cannot note the result of the renewal for doctor", "error", err)

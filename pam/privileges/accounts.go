@@ -39,7 +39,7 @@ func parseGroup(text string) []unixGroup {
 	return groups
 }
 
-// shadowLine is an account's line in shadow: whether a password opens the account, and when it last changed.
+// shadowLine is an account's entry in /etc/shadow. Usable means that a password login is possible.
 type shadowLine struct {
 	Usable  bool
 	Empty   bool      // the password is empty, so anybody can log in
@@ -172,9 +172,9 @@ func isServiceLine(file string, fields []string) bool {
 	return field(fields, 2)+field(fields, 3) == "" // gshadow: no administrators and no members
 }
 
-// isAsMade reports whether a line for an account that pim-ssh created is still harmless: it has no shared id, no
-// password and no group members. Such lines appear while grants are open, and must not be reported as changes left
-// behind.
+// isAsMade checks a line of passwd, shadow, group or gshadow for an account that pim-ssh created. It reports whether
+// the line is still as pim-ssh wrote it, with the account's own id, no password and no group members. pim-ssh adds such
+// lines while grants are open, so they must not be reported as changes that a grant left behind.
 func isAsMade(a system.Account, file string, fields []string) bool {
 	id := fmt.Sprint(a.UID)
 	switch {

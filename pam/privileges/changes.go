@@ -39,7 +39,8 @@ func Diff(before, after Snapshot) []Change {
 	var changes []Change
 	for _, subject := range subjectsOf(before.States, after.States) {
 		c := Change{subject, before.States[subject], after.States[subject]}
-		// A directory's new timestamp is not a change; its files are reported instead.
+		// Ignore a directory such as /usr/bin if only its timestamp changed. The files that changed inside it are
+		// reported separately.
 		onlyTimes := slices.Contains(programDirs, subject) && c.Before.Detail == c.After.Detail
 		if c.Before.Mark != c.After.Mark && !onlyTimes {
 			changes = append(changes, c)
@@ -77,8 +78,8 @@ func (s Scan) Since(earlier Snapshot) []Change {
 	return changes
 }
 
-// givesRoot lists the kinds for which a new file is reported even if a package installed it, because anybody can build
-// a package.
+// givesRoot lists the kinds of files that can give root directly. A new file of such a kind is reported even if a
+// package installed it, because an attacker can build a package too.
 var givesRoot = []Kind{sudoRules, "keys", setuidFile, capabilityFile, "loader", "device"}
 
 // packageThatMade returns the package whose installation, upgrade or removal explains a change. A package never
@@ -87,8 +88,9 @@ func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bo
 	old := before.Origins[c.Subject]
 	now := after.Origins[c.Subject]
 	if before.Packages == nil {
-		// The earlier snapshot has no package list, so we cannot tell which packages are new. That is expected only
-		// from a 0.2.0 agent, whose snapshots also have no Homes.
+		// The earlier snapshot has no package list, so we cannot tell which packages are new. Tolerate that only in a
+		// snapshot from a 0.2.0 agent, which we recognise by its nil Homes. Even then, only our own package can explain
+		// a new file.
 		if before.Homes != nil || (c.Before.Mark == "" && now.Package != after.Origins[hostProgram].Package) {
 			return "", false
 		}
@@ -147,10 +149,11 @@ func (c Change) IsPossibleFor(uids []uint32) bool {
 	case c.Before.Mark != "" && c.After.Mark != "" && (c.After.Kind == "password" || c.After.Kind == "account"):
 		return true // any user can run passwd and chsh
 	case isBelow(c.Subject, "/var/lib/systemd/linger"):
-		return true // any user can run loginctl enable-linger
+		return true // any user can create a file here with loginctl enable-linger
 	case isBelow(c.Subject, "/etc", "/usr", "/run", "/root", "/bin", "/sbin", "/lib", "/proc"), !strings.HasPrefix(c.Subject, "/"):
 		return false
 	}
-	// The owner of a directory can remove any file from it, and the owner of a link is not known.
+	// Two cases are uncertain, so count them as possible. A removed file may have been in a directory that the user
+	// owns. And for a symlink, the snapshot does not say who owns it.
 	return c.After.Mark == "" || !c.After.Access.IsKnown
 }

@@ -22,7 +22,7 @@ func (m Machine) Inventory(ctx context.Context) (hostprivileges.Host, error) {
 	read, errRules := m.readSudoers(ctx, basic)
 	doubts, errSources := m.doubtsOnAllRules(ctx, basic)
 	c := &collector{Machine: m, failed: []error{errAccounts, errRules, errSources}, stalls: stalls{limit: m.Limits.Stall}}
-	c.accounts, _ = m.readAccounts() // the same error is already in errAccounts
+	c.accounts, _ = m.readAccounts() // inventoryAccounts has already returned any error in reading this file
 
 	host := hostprivileges.Host{Host: strings.ToLower(m.Hostname), Format: hostprivileges.Format, Defaults: read.defaults}
 	for _, a := range accounts {
@@ -69,8 +69,9 @@ func (m Machine) inventoryAccounts() ([]hostprivileges.Account, error) {
 	return all, errors.Join(errAccounts, errGroups, errShadow)
 }
 
-// withDirectoryGroups adds the groups that an account has from a directory service such as LDAP. It skips groups
-// defined in /etc/group, because a grant can give those temporarily.
+// withDirectoryGroups returns an account's group names and gids, including those from a directory service such as LDAP.
+// It adds no group that is defined in /etc/group, because the account may have such a group only temporarily, through a
+// grant.
 func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint32) {
 	if !m.isThisMachine() {
 		return a.Groups, a.GIDs
@@ -95,8 +96,8 @@ func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint
 // the name service apply.
 func (m Machine) isThisMachine() bool { return m.Root == "/" }
 
-// doubtsOnAllRules returns the reasons why sudo may not apply the rules as we read them, both as limits to add to each
-// rule and as an error.
+// doubtsOnAllRules checks whether sudo may use different rules from those that we parsed, for example because it gets
+// them from LDAP. It returns notes that the caller adds to every rule's Limits, and an error that explains the problem.
 func (m Machine) doubtsOnAllRules(ctx context.Context, basic bool) ([]string, error) {
 	if basic {
 		if _, err := system.Run(ctx, nil, m.Platform.Sudo.Visudo, "-c"); err != nil {

@@ -25,8 +25,8 @@ func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []s
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
 		var refusals []string
 		for _, s := range views {
-			// Ignore refusals that apply only to some source addresses, because they still apply once the host
-			// enforces.
+			// Ignore the second result, a setting that refuses the account only from some source addresses. sshd keeps
+			// applying such a setting after the host starts to enforce grants.
 			ofAccount, _ := s.Refusal(a.Name, groups)
 			if why := cmp.Or(ofAccount, c.refusalOfKey(ctx, s, a, k)); why != "" {
 				refusals = append(refusals, why)
@@ -125,7 +125,8 @@ func (c *collector) isWritable(file string, a system.Account, bit os.FileMode) b
 	return false
 }
 
-// revokes reports whether sshd refuses a key by a file of RevokedKeys: a list of keys, or a KRL.
+// revokes reports whether the file in sshd's RevokedKeys setting makes sshd refuse a key. The file is either a plain
+// list of keys or a binary key revocation list (KRL).
 func (c *collector) revokes(ctx context.Context, file string, k keyLine) bool {
 	list, err := system.ReadRegular(c.path(file))
 	if bytes.HasPrefix(list, []byte("SSHKRL")) {

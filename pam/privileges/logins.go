@@ -25,7 +25,8 @@ type sshdView struct {
 	from   sshd.Connection
 }
 
-// findSSHDs returns each sshd with a connection for each of its Match blocks. Without sshd there are none.
+// findSSHDs returns the pairs of an sshd and an example connection whose settings must be checked. The connections are
+// chosen to trigger each Match block. The result is empty if sshd is not installed.
 func (c *collector) findSSHDs(ctx context.Context) []sshdView {
 	views := []sshdView{}
 	if _, err := os.Stat(c.path(configfiles.SSHDConfig)); errors.Is(err, fs.ErrNotExist) {
@@ -137,8 +138,8 @@ func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Accou
 	return keys
 }
 
-// addLogins adds the ways to log in to a privileged account through sshd, other than by password. The argument by says
-// what makes the account privileged.
+// addLogins adds the ways to log in to a privileged account through sshd, other than by password. The last argument is
+// the reason why the account is privileged, such as "sudo".
 func (c *collector) addLogins(ctx context.Context, a system.Account, by string) {
 	views := c.sshdSettings(ctx, a)
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
@@ -176,8 +177,8 @@ func (c *collector) addKey(kind hostprivileges.Kind, a system.Account, k keyLine
 	c.add(i)
 }
 
-// principals describes which certificates from a trusted CA can log in to an account. It returns "" if none can, or
-// only a grant's.
+// principals describes which certificates from a trusted CA can log in to an account. It returns "" if no certificate
+// can, apart from those that pim-ssh issues for grants.
 func (c *collector) principals(s sshd.Settings, a system.Account) string {
 	command := value(s, "AuthorizedPrincipalsCommand")
 	files := filesOf(s, "AuthorizedPrincipalsFile", a)

@@ -23,7 +23,8 @@ type Origin struct {
 	Target  string `json:"t,omitzero"` // for a link, its fully resolved target
 	// Unlisted is set for a link that no package lists, such as one that enables a unit.
 	Unlisted bool `json:"u,omitzero"`
-	// Preexisting is set if the file has not changed since a revision caused its home directory to be watched.
+	// Preexisting marks a shell startup file that only looks new. It was already there when a policy revision made us
+	// start watching its home directory, and has not changed since.
 	Preexisting bool `json:"e,omitzero"`
 }
 

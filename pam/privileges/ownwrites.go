@@ -24,7 +24,8 @@ type OwnWrite struct {
 	To      State     `json:"to,omitzero"`
 }
 
-// maxOwnWrites is how many writes are kept. Older writes are reported as changes again.
+// maxOwnWrites is how many OwnWrite entries are saved. Once an entry is dropped, its change is no longer recognised as
+// ours, and may be reported.
 const maxOwnWrites = 4096
 
 // WatchOwnWrites snapshots the machine's configuration before enforce runs. The returned function takes a second
@@ -56,7 +57,8 @@ func (m Machine) WatchOwnWrites(ctx context.Context, file string, isOurs func(su
 	}
 }
 
-// configuration returns the states of accounts, and of the watched paths where enforce can write.
+// configuration takes a partial snapshot, of only what pim-hostd enforce can change: the account files, and the watched
+// paths below /etc, /run and /var.
 func (m Machine) configuration(ctx context.Context) map[string]State {
 	s := m.newScanner()
 	s.accounts()
@@ -96,8 +98,8 @@ func (s Scan) withOwnWrites(earlier Snapshot) Snapshot {
 	maps.Copy(states, earlier.States)
 	earlier.States = states
 
-	// At is when the earlier scan ended. Subtract a scan's time limit to get the earliest time at which it could have
-	// read a file.
+	// Writes from before the earlier scan are already part of its snapshot. We know only when that scan ended, so
+	// assume that it ran for as long as a scan may.
 	began := earlier.At.Add(-DefaultLimits().Time)
 	for _, w := range s.OwnWrites {
 		mark := earlier.States[w.Subject].Mark

@@ -12,7 +12,8 @@ type watchedPaths struct {
 	paths []string
 }
 
-// watched returns the paths that can give privileges, except for homes and programs.
+// watched returns the configuration paths through which somebody could gain privileges. Home directories and
+// executables are scanned separately.
 func watched(platform configfiles.Platform) []watchedPaths {
 	return append([]watchedPaths{
 		{"PAM", []string{platform.PAM.ModuleDir, platform.PAM.ProfileDir}},

@@ -106,8 +106,8 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 	}
 }
 
-// deviceNumber returns a file's device number, or 0 if it is not a device. That also covers device 0:0, which nobody
-// can open and which systemd creates below /run/user at each login.
+// deviceNumber returns a file's device number, or 0 if it is not a device. Callers thus ignore device 0:0 too, which is
+// intended: nobody can open it, and systemd creates one below /run/user at each login.
 func deviceNumber(info fs.FileInfo) uint64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && info.Mode()&fs.ModeDevice != 0 {
 		return st.Rdev

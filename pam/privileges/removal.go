@@ -8,9 +8,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// HowToRemove returns advice on removing a standing privilege from an enforcing host. It returns "" in three cases: the
-// privilege has no effect while enforcing, host.yaml allows it on purpose, or it only gives access to an account that
-// has another privilege.
+// HowToRemove returns advice on removing a standing privilege from an enforcing host.
+//
+// It returns "" if the privilege has no effect while the host enforces, or if host.yaml allows it on purpose. It also
+// returns "" for a mere way to log in, such as a key, to an account whose own privilege is listed separately.
 func (m Machine) HowToRemove(p hostprivileges.Privilege) string {
 	accounts, _ := m.readAccounts() // the scan that found p has reported the errors
 	groups, _ := m.readGroups()

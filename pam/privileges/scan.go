@@ -62,8 +62,8 @@ func (s *scanner) stop(ctx context.Context) bool {
 // home.
 const maxHomeFiles = 50
 
-// paths adds the files and links in each tree that matches pattern. The last argument limits the number of files per
-// tree.
+// paths walks each path that matches the glob pattern, and adds its files and symlinks to the snapshot. The last
+// argument is the maximum number of files to read below each match.
 func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
 	pattern = s.path(pattern)
 	found, _ := guarded(&s.stalls, pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
@@ -100,8 +100,9 @@ func (s *scanner) isTemporary(path string) bool {
 	})
 }
 
-// dropEndedGrants drops the files of grants that ended during the scan: the unit that ends a grant disappears shortly
-// after the grant's window file.
+// dropEndedGrants removes a grant's own files from the snapshot if they have disappeared since they were read. The scan
+// skips such files only while the grant has its file in /run/pim-ssh/open. The unit that ends the grant outlives that
+// file by a moment, and would otherwise look like a new unit.
 func (s *scanner) dropEndedGrants() {
 	for name := range s.states {
 		if !grantFiles.MatchString(name) {
@@ -124,8 +125,9 @@ func (s *scanner) add(kind Kind, path string) {
 	}
 }
 
-// stateOf returns the state of a path, or the zero State if it is missing. The mark covers mode and owner, a file's
-// content, and a link's target. If the content cannot be read, the mark omits it and the error says why.
+// stateOf returns the state of a path, or the zero State if it is missing. State.Mark is a hash of the mode, the owner,
+// a file's content and a symlink's target. If the content cannot be read, it is left out of the hash, and the error
+// says why.
 func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 	info, err := os.Lstat(path)
 	if err != nil {

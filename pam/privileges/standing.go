@@ -131,7 +131,9 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	host := hostprivileges.Host{Defaults: read.defaults}
 	host.Accounts, _ = c.inventoryAccounts() // other steps of the scan report these errors
 
-	for _, account := range read.kept { // An account that keeps its own sudo rules may also have rules in a directory service.
+	// Treat every account that is excepted from our deny-all rule as privileged. Even if it has no rule in sudoers, it
+	// may have one in a directory service.
+	for _, account := range read.kept {
 		c.privileged[account] = "sudo"
 		c.add(hostprivileges.Privilege{Kind: hostprivileges.KindExempt, Subject: account, Detail: "keeps its own sudo rules"})
 	}
@@ -166,7 +168,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		case slices.Contains(read.kept, r.Who), c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
 			i.Kind = hostprivileges.KindExempt
 		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
-			// The break-glass rule comes after our deny-all rule, so it is not void.
+			// Our deny-all rule overrides earlier rules. The break-glass rule comes after it, and so stays in effect.
 		case c.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
 			i.Void = true
 		case others == "":
@@ -185,7 +187,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	}
 }
 
-// markRuleHolders marks the accounts of an effective sudo rule as privileged.
+// markRuleHolders marks the user that a sudo rule names as privileged. For a "%group", it marks the group's members.
 func (c *collector) markRuleHolders(who string) {
 	name, isGroup := strings.CutPrefix(who, "%")
 	if !isGroup {

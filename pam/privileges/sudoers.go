@@ -45,8 +45,8 @@ func (m Machine) hasBasicSudo(ctx context.Context) bool {
 	return tools.Basic
 }
 
-// readSudoers reads the machine's sudo rules, if it has any. A basic sudo such as sudo-rs ignores some Defaults, so
-// with basic set, all Defaults are marked as Unsure.
+// readSudoers reads the machine's sudo rules, if it has any. Set basic for a sudo with fewer features, such as sudo-rs.
+// That ignores some Defaults lines, so all of them are then marked as Unsure.
 func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, error) {
 	first := configfiles.SudoersFile
 	if _, err := os.Stat(m.path(configfiles.SudoersRSFile)); err == nil && basic {
@@ -133,7 +133,8 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) ho
 	}
 	if slices.ContainsFunc(s.Users, func(user sudoers.Item) bool { return user["negated"] != nil }) {
 		r.Users = words(s.Users)
-		// Repeat the users in Limits, for versions that draft a policy without reading r.Users.
+		// Repeat the users in Limits, because older versions of pim-ssh ignore r.Users when they draft a policy from
+		// these rules.
 		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", "))
 	}
 	for _, name := range slices.Concat(hostprivileges.Confinements, conditions) {
@@ -178,9 +179,11 @@ func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) host
 	return found, where != hostprivileges.No && len(found.Set) > 0
 }
 
-// hostMatcher returns a function that reports whether a sudoers host list includes this machine. Depending on its build
-// and settings, sudo uses either the hostname or the resolver's canonical name, so the result is certain only if both
-// agree. Addresses and netgroups always give Maybe. With a basic sudo, so does any match other than the exact name.
+// hostMatcher returns a function that reports whether a sudoers host list includes this machine.
+//
+// Depending on its build and settings, sudo uses either the hostname or the resolver's canonical name. The function
+// tries both, and returns Maybe if the results differ. It also returns Maybe for IP addresses and netgroups. If basic
+// is set, as for sudo-rs, a name that matches but is not spelled identically gives Maybe too.
 func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Item) hostprivileges.Match {
 	var names []string
 	matches := func(word string) (answers hostprivileges.Match) {

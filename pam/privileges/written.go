@@ -11,11 +11,12 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// writtenDirs have nothing but files that enforce writes for the policy.
+// writtenDirs are the directories that contain only files that pim-hostd enforce generates from the policy.
 var writtenDirs = []string{configfiles.OwnKeysDir, configfiles.EnforcingDir}
 
-// AsWritten takes the expected contents of the files that enforce writes, keyed by path. It reports for each whether
-// the snapshot shows that content, with a mode that enforce uses. The result also covers writtenDirs.
+// AsWritten checks which of the files that pim-hostd enforce generates are unmodified in the snapshot. The argument
+// maps each path to its expected content. The result is true for a path that has this content and an expected mode. If
+// a file is in one of writtenDirs, the result has an entry for that directory too.
 func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	is := func(path, content string, modes ...fs.FileMode) bool {
 		return slices.ContainsFunc(modes, func(mode fs.FileMode) bool {
@@ -32,8 +33,9 @@ func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	return written
 }
 
-// withPolicy updates an earlier snapshot to the scan's policy, so that applying a revision is not reported as a change.
-// It copies in the files that match the policy, and drops removed files that the policy no longer needs.
+// withPolicy returns the earlier snapshot as it would look under the current policy, so that files regenerated for a
+// new revision are not reported as changes. Each generated file that now has the expected content takes its state from
+// this scan. Generated files that are gone and no longer needed are dropped.
 func (s Scan) withPolicy(earlier Snapshot) Snapshot {
 	if len(s.Written) == 0 || earlier.States == nil {
 		return earlier

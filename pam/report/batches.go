@@ -10,16 +10,20 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Routine reports of one grant that are saved together become one batch, with one file, one sequence number and one
-// signature. A batch takes one queue slot per slotBytes, and may use only the first three quarters of the queue. It
-// therefore never displaces other reports, and the rules for the last quarter (shares.go, capacity.go) concern only
-// single reports.
+// A batch combines routine reports of one grant, such as its sessions and sudo runs, that are saved at the same time.
+// It has one file, one sequence number and one signature.
+//
+// A batch takes one queue slot for every slotBytes of its size. Batches are created only while the queue is less than
+// three quarters full. So they never displace other reports, and the rules for a fuller queue (shares.go, capacity.go)
+// apply only to single reports.
 
 const (
 	slotBytes = 4096
-	// maxLead limits how far batching can move a report ahead of other grants' reports: the report must be at most this
-	// much newer than the batch's first report. Readers of the audit log assume that a grant's reports are complete
-	// once they see a report from a minute after the grant's end.
+	// maxLead limits how much batching can reorder reports. A report that joins an earlier batch moves ahead of other
+	// grants' reports, and may do so only if it is at most this much newer than the batch's first report.
+	//
+	// The limit must stay well below a minute. Readers of the audit log assume that a grant's reports are complete once
+	// they see any report dated a minute after the grant's end.
 	maxLead statement.Seconds = 20
 )
 
@@ -56,9 +60,11 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 	return groups
 }
 
-// writeGroup saves a group as one batch. If the batch is too large, contains an invalid report or does not fit into the
-// queue, it is halved recursively, and single reports go to writeOne. The "before" callback runs just before each part
-// gets a sequence number. The "coming" argument is explained at outbox.write. The caller holds filesMu.
+// writeGroup saves a group of reports as one batch. If the batch is too large, contains an invalid report or does not
+// fit into the queue, it tries each half separately. A group of one is passed to writeOne.
+//
+// The "before" callback runs just before each part gets a sequence number. The "coming" argument is how many files are
+// about to be written, so that their numbers can be reserved together. The caller holds filesMu.
 func (o *outbox) writeGroup(g group, coming int, before func(group), writeOne func(statement.Report, int) error) error {
 	if len(g.reports) == 1 {
 		before(g)
@@ -95,9 +101,10 @@ func batchOf(reports []statement.Report, now statement.Time) statement.Report {
 	return batch
 }
 
-// splitBatch splits the first file of the queue, a batch that the brokers cannot read, into single reports. The last
-// report stays in the file. The others get new files at the end of the queue, but are sent before it. This preserves
-// the order and skips no sequence number.
+// splitBatch turns the batch at the head of the queue into single reports, for brokers that cannot read the batch.
+//
+// The batch's last report takes over the batch's file. The earlier reports get new files at the end of the queue,
+// marked so that they are sent first. This preserves their order and skips no sequence number.
 func (o *outbox) splitBatch(name file) error {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
@@ -105,7 +112,8 @@ func (o *outbox) splitBatch(name file) error {
 	if err != nil {
 		return err
 	}
-	// Position 0 means that an interrupted split has already replaced the batch with a single report.
+	// Each numbers a batch's reports from 1. It yields 0 if the file holds a single report, which means that an earlier
+	// split got as far as rewriting it. Then only the rename below is left to do.
 	for position, r := range batch.Each() {
 		switch {
 		case position == 0:
@@ -128,8 +136,9 @@ func (o *outbox) splitBatch(name file) error {
 	return nil
 }
 
-// undoSplit removes the files that an interrupted splitBatch wrote, if the batch is still intact. This leaves a gap in
-// the sequence numbers, but sends nothing twice.
+// undoSplit cleans up after an interrupted splitBatch. If the batch's file was already rewritten, it finishes the
+// split. Otherwise it removes the single reports written so far, so that they are not sent twice. That leaves a gap in
+// the sequence numbers.
 func (o *outbox) undoSplit(l listing) error {
 	name := l.files[0]
 	report, err := o.read(string(name))

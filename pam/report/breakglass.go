@@ -29,7 +29,7 @@ type breakglassWatcher struct {
 	Config
 	out   *outbox
 	agent Agent
-	// refused is Reporter.Refused.
+	// refused reports a refused login. It is set to Reporter.Refused.
 	refused func(service string, account statement.Account, grant broker.Stem, why string)
 
 	// Disk limits the wait for writes to BreakglassFiles.Dir, so that sessions are still reported while the disk hangs.
@@ -125,8 +125,9 @@ func (w *breakglassWatcher) reportRefusedCustodians(ctx context.Context) {
 	}
 }
 
-// reopenIfRemoved marks the sessions after the last acknowledged one as unreported, if the host was removed. Releases
-// up to 0.3.0 counted them as reported.
+// reopenIfRemoved repairs the saved progress on a host that an operator has removed. Brokers accept no reports from
+// such a host, but releases up to 0.3.0 still counted its sessions as reported. So all sessions after the last
+// acknowledged one are marked as unreported again.
 func (w *breakglassWatcher) reopenIfRemoved(p breakglassProgress) breakglassProgress {
 	if !w.Host.IsRemoved() {
 		return p
@@ -141,11 +142,13 @@ func (w *breakglassWatcher) reopenIfRemoved(p breakglassProgress) breakglassProg
 	return p
 }
 
-// reportNew queues the reports that are neither queued nor acknowledged yet, and returns the new progress. If the
-// counter is missing or went backwards, somebody removed files, and that is reported under a new session number.
+// reportNew queues the reports that are neither queued nor acknowledged yet, and returns the new progress.
+//
+// If enter.sh's session counter is missing or went backwards, somebody has removed files. To report that, reportNew
+// takes the next session number itself, which then appears as a session whose file is missing.
 func (w *breakglassWatcher) reportNew(p breakglassProgress, known bool) breakglassProgress {
 	if _, err := w.BreakglassFiles.read("last"); storage.IsShortage(err) {
-		return p // without resources to read them, all session files would look lost
+		return p // We are out of descriptors or memory. Try again later, or every session's file would be reported as lost.
 	}
 
 	last, counted := w.BreakglassFiles.last()
@@ -236,8 +239,11 @@ func (w *breakglassWatcher) put(r statement.Report) {
 	w.out.Put(r)
 }
 
-// startReport returns the report of a session's start, or a gap report if the session's file is missing or invalid. The
-// second result is the report's time, or zero if that time could differ between calls.
+// startReport returns the report of a session's start. If the session's file is missing or invalid, the report says so
+// instead.
+//
+// The second result is the start time from the file, by which the caller recognises a report that was already queued.
+// It is zero if the report had to use the current time, which differs between calls.
 func (w *breakglassWatcher) startReport(number uint64) (_ statement.Report, at statement.Time) {
 	e, err := w.BreakglassFiles.readBreakglassSession(number)
 	switch {
@@ -258,7 +264,8 @@ func (w *breakglassWatcher) startReport(number uint64) (_ statement.Report, at s
 	if err := w.checkReport(report); err != nil { // the session's user is root and may have changed the file
 		return w.gapReport(number, "its file is not valid: "+err.Error()), 0
 	}
-	// A drill's report has no session name, so always return its time: nothing else identifies it.
+	// If the file's time is in the future, the report has the current time instead, so return zero. A drill is the
+	// exception, because it has no session name and can be recognised only by its time.
 	if report.At != e.at && report.What != statement.HostDrilled {
 		return report, 0
 	}
@@ -295,7 +302,7 @@ func (w *breakglassWatcher) endReport(number uint64) (_ statement.Report, isOver
 	if w.BreakglassFiles.Logs != nil && e.service == "sshd" {
 		var dirs []string
 		if err == nil {
-			// The report of the session's end lists missing recordings.
+			// Ignore the error here. Missing recordings are listed in the report of the session's end, below.
 			dirs, _ = w.BreakglassFiles.recordingDirs(e.lastRecording, left.lastRecording)
 		}
 		w.BreakglassFiles.Logs(number, dirs, over)

@@ -34,15 +34,17 @@ type trackedReport struct {
 // a queued report, or the audit log position of an acknowledged one.
 type trackedReports map[any]trackedReport
 
-// track returns the queued and acknowledged reports. It reuses the entries of its previous result, which the caller
-// passes in. It reads the queue first so as to miss no report, because an acknowledgement is saved before its report
-// leaves the queue.
+// track returns the reports that are queued, and those that brokers have acknowledged. Pass in the previous result, so
+// that known files are not read again.
+//
+// It lists the queue before the acknowledged reports. A report is saved as acknowledged before it leaves the queue, so
+// one that moves meanwhile appears in at least one of the lists.
 func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	all := trackedReports{}
 	add := func(key any, d delivery, read func() (statement.Report, error)) {
 		if r, known := before[key]; known {
 			all[key] = r
-		} else if r, err := read(); err == nil { // a damaged report is skipped, and so is created again
+		} else if r, err := read(); err == nil { // skip a damaged report, so its session is reported again
 			all[key] = trackedReport{r.What, r.Session, r.At, r.Account, d}
 		}
 	}
@@ -63,8 +65,11 @@ func (o *outbox) track(before trackedReports) (trackedReports, error) {
 	return all, errors.Join(err, unlisted)
 }
 
-// deliveryOf returns the most advanced status among the reports of one kind and session. If at is not zero, their time
-// must match too, because drills have no session, and a session number is reused if a reboot lost its file.
+// deliveryOf returns whether a session's report of the given kind is unreported, queued or acknowledged. If several
+// reports match, the one that got furthest decides.
+//
+// A non-zero time must match too, because the session name is not always enough. Drills have no name, and a session's
+// number is reused if a reboot lost its file.
 func (all trackedReports) deliveryOf(what statement.ReportWhat, session string, at statement.Time) (d delivery) {
 	for _, r := range all {
 		if r.what == what && r.session == session && (at == 0 || r.at == at) {
@@ -74,8 +79,9 @@ func (all trackedReports) deliveryOf(what statement.ReportWhat, session string, 
 	return d
 }
 
-// awaitsEnd reports whether the brokers expect a report of the session's end. They do not for a drill or a gap report,
-// unless they were told of the session before its file was removed.
+// awaitsEnd reports whether the brokers expect a report of the session's end. They do if they get a normal start
+// report, which names an account. The report of a drill or of a missing session file names none, but a normal report
+// may have been queued before the file was removed.
 func (all trackedReports) awaitsEnd(start statement.Report) bool {
 	for _, r := range all {
 		if r.what == statement.HostEntered && r.session == start.Session && r.account != "" {

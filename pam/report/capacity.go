@@ -10,9 +10,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The queue has maxWaiting slots, one per single report. When it is full, reports of opened sessions, commands and
-// refusals are dropped first. Reports of ends are kept, but those of one grant's closed sessions are merged into a
-// single report with a count.
+// The on-disk queue holds up to maxWaiting single reports. When it is full, reports of opened sessions, commands and
+// refusals are dropped first. Reports that a grant or session has ended are kept. To save space, the "session closed"
+// reports of one grant are merged into a single report with a count.
 
 var errQueueFull = errors.New("the queue of reports is full")
 
@@ -26,11 +26,13 @@ func isKept(what statement.ReportWhat) bool {
 	}
 }
 
-// keptFactor times maxWaiting is the queue's limit when no report can be dropped or merged. Beyond it, only break-glass
-// and console sessions are still reported, since custodians and root open those by hand.
+// keptFactor sets the queue's hard limit. If no report can be dropped or merged, the queue may grow to keptFactor ×
+// maxWaiting. Beyond that, only break-glass and console sessions are still reported. Those are few, because custodians
+// and root open them by hand.
 const keptFactor = 4
 
-// dropAtOnce is how many reports are dropped at a time: each search reads the whole directory.
+// dropAtOnce is how many reports are dropped at a time when the queue is full. Dropping them singly would be slow,
+// because finding them means listing the whole directory.
 const dropAtOnce = 256
 
 // checkCapacity makes room for one more report, or refuses it. Only the first refused report is logged. The
@@ -51,16 +53,16 @@ func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 	case what == statement.HostEntered, what == statement.HostLeft:
 		return nil
 	case isKept(what):
-		o.isGap = false // skip a sequence number for every lost report of this kind
+		o.isGap = false // Consecutive lost reports normally share one skipped sequence number. Give each important report its own.
 	}
 	return errQueueFull
 }
 
-// HasRoom reports whether one more report may wait without another being dropped.
+// HasRoom reports whether the on-disk queue can take one more report without dropping any.
 func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
 
-// SaveIfRoom saves reports that the caller can offer again later, and returns how many were saved, counting from the
-// first. They use only the first quarter of the queue, so they never displace other reports.
+// SaveIfRoom saves reports only while the queue is less than a quarter full, so that they never displace other reports.
+// On return, reports[:saved] are on disk. The caller can try the rest again later.
 func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 	if o.hasQueued() { // earlier reports must get lower sequence numbers
 		o.Flush()
@@ -98,7 +100,8 @@ func (o *outbox) skipNumber() {
 	o.leaveGap()
 }
 
-// leaveGap is skipNumber for a caller that holds filesMu. Reports that are lost one after another share a number.
+// leaveGap skips a sequence number, so that the brokers see that a report is missing. Consecutive losses skip only one
+// number in total. The caller holds filesMu.
 func (o *outbox) leaveGap() {
 	if !o.isGap {
 		o.isGap = true
@@ -171,8 +174,9 @@ func (o *outbox) mergeClosed(names []string) error {
 	return nil
 }
 
-// mergedPrefix starts the text of a merged report, and mergedCount parses it back from the queue. The format is fixed
-// by 0.2.0, whose brokers accept the count in no other field.
+// mergedPrefix starts the text of a report that replaces several "session closed" reports. The count is part of the
+// text because 0.2.0 brokers accept no separate field for it. mergedCount parses it back, so the format must not
+// change.
 const mergedPrefix = "%d sessions of this grant closed"
 
 // mergedCount is how many closed sessions a report stands for.

@@ -19,10 +19,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// escapeWatcher finds processes of a grant that left its unit; only root can move them out. It recognises them by
-// traces that root would have to remove deliberately: the process was in the unit when the units were sampled, or the
-// leader of its session was, or its environment has SUDO_UID or the grant's socket directory. Processes that PID 1, cron
-// or at started for somebody have none of these. Their unit or job is reported instead.
+// escapeWatcher finds processes that were started under a grant but have left its systemd unit, and so survive the
+// grant. Only root can move a process out.
+//
+// It looks for traces that root would have to remove deliberately. Either the process or its session leader was seen in
+// the unit during a periodic sample, or its environment has the holder's SUDO_UID or the grant's socket directory.
+//
+// A process started through systemd, cron or at(1) has no such trace. Its unit or job file is reported instead.
 type escapeWatcher struct {
 	agent  Agent
 	clock  clock.Clock
@@ -163,8 +166,8 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 	return items
 }
 
-// endsWithGrant reports whether a cgroup is in the unit of a grant that has a window file, and so ends with that
-// grant. The file is checked because root may give another unit such a name.
+// endsWithGrant reports whether a cgroup is inside a grant's unit, so that its processes will be killed when that grant
+// ends. Root could give any unit such a name, so it also checks that the agent really opened the grant.
 func (w *escapeWatcher) endsWithGrant(group string) bool {
 	return slices.ContainsFunc(strings.Split(group, "/"), func(part string) bool {
 		stem, err := broker.ParseUnit(part)
@@ -188,8 +191,8 @@ func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) stri
 		fmt.Sprintf("SUDO_UID=%d", b.Holder)) {
 		return "sudo began it for the holder"
 	}
-	// The PAM module puts this path into every session's environment (socketdir.c). That catches snap programs, which
-	// leave the unit before they can be sampled.
+	// The PAM module puts this path into every session's environment (socketdir.c). Checking for it catches snap
+	// programs, which move to their own cgroup too quickly for our periodic sample to see them.
 	if strings.Contains(string(environ), "=/run/pim-ssh/sockets/"+string(stem)+"/") {
 		return "it has the environment of the grant's sessions"
 	}

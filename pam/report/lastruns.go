@@ -8,14 +8,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A grant may end before sudo has logged its last runs. The end must be reported promptly, because somebody is waiting
-// for it, but readers of the audit log take it to mean that the grant's reports are complete. So the end is sent at
-// once, marked as ahead, and sent a second time after the runs. send.go does the same for an end that overtakes other
-// reports.
+// A grant may end before its last sudo runs have been reported. The end must be reported promptly, because a user may
+// be waiting for it. But readers of the audit log take that report to mean that nothing more will follow for the grant.
+// So the end is reported twice: at once, with a note that other reports are still to come (statement.WhyAhead), and
+// again after the runs. send.go does the same when it sends an end ahead of older reports.
 //
-// Log lines that a killed agent left unread may belong to any grant, so every second end waits for them.
+// A killed agent may have left lines of sudo's log unread. They could belong to any grant, so the second report always
+// waits for them too.
 
-// secondEnd is the repeated report of a grant's end, held back until the grant's sudo runs are reported.
+// secondEnd is the second report that a grant has ended, which says that the grant's reports are now complete. It is
+// held back until the grant's sudo runs are reported.
 type secondEnd struct {
 	grant  broker.Stem
 	report statement.Report
@@ -32,7 +34,8 @@ func (r *sudoRuns) putEnd(grant broker.Stem, end statement.Report) {
 	r.out.Put(end)
 }
 
-// putSecondEnds notes which grants still have runs to report, and reports the second ends of the others.
+// putSecondEnds updates the set of grants that have unreported sudo runs. For each ended grant that has none left, it
+// queues the final report that was held back (see secondEnd).
 func (r *sudoRuns) putSecondEnds() {
 	waiting := map[broker.Stem]bool{}
 	for _, s := range r.sessions {
@@ -61,8 +64,8 @@ func (r *sudoRuns) putSecondEnds() {
 // isWaiting reports whether a grant may have runs that are not reported yet. The caller holds mu.
 func (r *sudoRuns) isWaiting(grant broker.Stem) bool { return r.waiting[grant] || !r.behind.IsZero() }
 
-// finish reports all pending runs and second ends when the agent stops, because a restart would forget them. No more
-// sessions can start, so no log line needs to wait for its session.
+// finish is called when the agent stops. It reports all pending sudo runs and held-back grant ends, because a restart
+// would forget them. No more sessions can start, so it skips the usual waits by polling with a time in the future.
 func (r *sudoRuns) finish() {
 	r.pollAt(r.clock.Boot() + maxWait)   // report the lines that were already read
 	r.pollAt(r.clock.Boot() + 2*maxWait) // read and report the rest of sudo's log

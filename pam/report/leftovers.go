@@ -71,7 +71,7 @@ type baseline struct {
 	grant       *broker.Grant // nil until this agent process has opened the grant
 	reach       *reach
 	others      map[broker.Stem]*reach // what the holder of each overlapping grant could do
-	idleAtFirst bool                   // the grant was still unused when its first scan ended
+	idleAtFirst bool                   // no session had started under the grant when the scan in First finished
 }
 
 const (
@@ -82,7 +82,7 @@ const (
 	settlePause = time.Second
 	// maxPause is the longest time between two checks whether a scan is due.
 	maxPause = 30 * time.Second
-	// pauseFactor times a scan's duration is the pause after the scan, up to maxPause.
+	// After a scan, the watcher pauses for pauseFactor times as long as the scan took, but at most maxPause.
 	pauseFactor = 2
 	// maxScanFailures is how many scans in a row may fail before a grant's changes are reported as unknown.
 	maxScanFailures = 5
@@ -115,7 +115,8 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	b := &baseline{Opened: w.Clock.Wall().UTC(), Boot: w.BootID, Since: int64(w.Clock.Boot()), Person: string(g.Person)}
 	b.grant = &g
 	b.Uids, b.Holder = w.uidsOf(g)
-	// A grant with groups never counts as idle, because a cron job gets the groups without a session.
+	// A grant starts out as unused, unless it gives Unix groups. The holder could use those without any session,
+	// through a cron job.
 	b.reach = b.newReach(len(g.Groups) == 0)
 	b.others = map[broker.Stem]*reach{}
 
@@ -125,13 +126,14 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	delete(w.ended, g.Stem)
 	if w.baselines[g.Stem] != nil {
 		w.baselines[g.Stem].grant = &g
-		w.widen(g.Stem, b.reach.uids) // the grant was already open
+		w.widen(g.Stem, b.reach.uids) // the grant was opened before, so keep its baseline and only add any new uids
 		return
 	}
 
 	b.Before = w.last
 	for stem, other := range w.baselines {
-		// Ended grants count as overlapping too, because no scan separates them from this grant.
+		// Note that the two grants overlap. This includes a grant that has ended but still awaits its scan, because
+		// that scan will see the changes of both grants.
 		if len(b.With) < maxWith && len(other.With) < maxWith {
 			b.With = append(b.With, stem)
 			other.With = append(other.With, g.Stem)
@@ -193,8 +195,8 @@ func (w *residueWatcher) grantClosed(stem broker.Stem) {
 	}
 }
 
-// uidsOf returns the uids of the accounts that a grant gives, and the uid of its holder. Any group counts as root,
-// because the agent cannot know what a group allows.
+// uidsOf returns the uids of the accounts that a grant gives access to, and the uid of its holder. If the grant gives
+// any Unix group, the result includes uid 0, because the group might be as powerful as root.
 func (w *residueWatcher) uidsOf(g broker.Grant) (given []uint32, holder uint32) {
 	accounts := slices.Clone(g.Accounts)
 	for _, rule := range g.Sudo {
@@ -289,7 +291,7 @@ func (w *residueWatcher) due() bool {
 // compare runs one scan, and reports the changes left behind by the grants that ended before it.
 func (w *residueWatcher) compare(ctx context.Context) {
 	w.mu.Lock()
-	ended := slices.Sorted(maps.Keys(w.ended)) // grants that end from now on are compared with the next scan
+	ended := slices.Sorted(maps.Keys(w.ended)) // a grant that ends during this scan must wait for the next scan
 	opened := slices.Collect(maps.Keys(w.baselines))
 	w.scanDue = false
 	w.mu.Unlock()
@@ -335,7 +337,8 @@ func (w *residueWatcher) compare(ctx context.Context) {
 		}
 	}
 	for stem, b := range w.baselines {
-		// A grant that opened during the very first scan has no other baseline.
+		// If a grant opened during the host's very first scan, there is no earlier snapshot to compare with, so use
+		// this one.
 		if err == nil && b.Before.Hash == "" && b.First.Hash == "" {
 			b.First = now
 			w.dirty[stem] = true
@@ -383,8 +386,9 @@ func (w *residueWatcher) put(stem broker.Stem, r hostprivileges.Residue) []strin
 	return items
 }
 
-// changes lists the differences to the baseline of a grant, and what could not be compared. It marks differences that
-// were there at the first scan after the grant opened, because they may be older than the grant.
+// changes compares a scan with the snapshot from before a grant opened. It returns the differences, and notes about
+// what could not be compared. A difference that already showed in the first scan after the grant opened is marked as
+// early, because it may predate the grant.
 func (w *residueWatcher) changes(b baseline, after privileges.Scan, unknown error) (found []finding, gaps []string) {
 	before, err := w.loadSnapshot(b.Before)
 	first, errFirst := w.loadSnapshot(b.First)
@@ -464,7 +468,7 @@ func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 		return p, errors.New("there was no scan")
 	}
 	err = w.AgentDir.ReadJSON(&p, storage.PrivilegesDir, l.Hash+".print")
-	p.At = l.At // identical snapshots share a file, so the stored time may be another scan's
+	p.At = l.At // Scans with identical results share one file, so take the time from the reference and not from the file.
 	return p, err
 }
 

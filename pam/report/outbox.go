@@ -24,8 +24,9 @@ const (
 	saveAt     = 4 * statement.MaxBatch // queue length at which reports are saved without waiting
 )
 
-// outbox numbers each report, signs it with the host's identity key, and keeps it on disk until a broker has accepted
-// it. Reports first wait in a bounded queue in memory, and are signed and saved together.
+// outbox holds this host's reports until a broker has accepted them. A new report first waits briefly in a bounded
+// queue in memory. The waiting reports are then numbered, signed with the host's identity key and written to disk in
+// one go.
 type outbox struct {
 	host     Host
 	signer   ssh.Signer
@@ -33,7 +34,7 @@ type outbox struct {
 	clock    clock.Clock
 	log      *slog.Logger
 
-	maxQueued  int // the limit on unsigned reports; important kinds (see isKept) may exceed it by 50%
+	maxQueued  int // the capacity of the queue in memory; important reports (see isKept) may exceed it by 50%
 	maxWaiting int // slots for reports that wait for a broker; see capacity.go
 	maxRefused int // limit on the refused reports that are kept on disk
 
@@ -171,7 +172,9 @@ func (o *outbox) Flush() {
 		if q.dropped > 0 {
 			o.log.Error("lost reports: they came faster than they could be saved, or the agent was killed while /run was full",
 				"at_least", q.dropped)
-			o.skipNumber() // the gap must precede any report that the affected grant has ended
+			// Leave the gap before saving this queue. The queue may report a grant's end, after which the grant's
+			// reports would wrongly look complete.
+			o.skipNumber()
 		}
 		o.saveQueue(q)
 		q.copy.Remove()

@@ -10,9 +10,10 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Reports wait for up to a second before they are signed. Each is appended to a copy in /run, so that killing the agent
-// loses none. Just before reports are saved, their sequence number is appended to the copy too. A restarted agent knows
-// which numbers were used, and so saves exactly the missing reports.
+// Reports wait in memory for up to a second before they are signed and saved. So that killing the agent loses none,
+// each is also appended to a file in /run, the queue's copy. Just before a report is saved, the sequence number that it
+// will get is appended too. A restarted agent compares those numbers with the last number that was really used, and so
+// knows which reports it still has to save.
 
 // queue holds unsigned reports that will be saved together.
 type queue struct {
@@ -22,8 +23,9 @@ type queue struct {
 	copy      *storage.QueueCopy
 }
 
-// queueLine is one line of a queue's copy. It holds either a report, or a sequence number with the positions of the
-// reports that get it. A later line for the same number replaces an earlier one.
+// queueLine is one line of a queue's backup file in /run. It holds either a Report, or the sequence Number that is
+// about to be given to the reports at Positions in that file. A later line with the same Number overrides an earlier
+// one.
 type queueLine struct {
 	Report    *statement.Report `json:"report,omitzero"`
 	Number    uint64            `json:"number,omitzero"`
@@ -38,8 +40,8 @@ func (q *queue) add(report statement.Report, now statement.Time) {
 	q.note(queueLine{Report: &report})
 }
 
-// drop counts a report that does not fit into the queue. It abandons the queue's copy in /run, so that a restarted
-// agent also leaves a gap in the sequence numbers.
+// drop counts a report that is lost because the queue is full. It also empties the queue's backup file in /run. If the
+// agent is killed now, the empty file tells the next agent that reports were lost, so that brokers still see a gap.
 func (q *queue) drop() {
 	q.dropped++
 	q.copy.Abandon()
@@ -51,7 +53,7 @@ func (q *queue) note(line queueLine) {
 		q.copy.Abandon()
 		return
 	}
-	q.copy.Append(append([]byte{'\n'}, data...)) // the newline comes first, because the last line may be torn
+	q.copy.Append(append([]byte{'\n'}, data...)) // Start with a newline, in case a killed agent left the previous line unfinished.
 }
 
 // inheritQueues returns the reports that earlier agents queued but did not save, oldest first. Call it before using any
@@ -60,7 +62,9 @@ func inheritQueues(agentDir *storage.AgentDir) (queues []*queue) {
 	for _, c := range agentDir.QueueCopies() {
 		q, unused := parseQueue(c.Read(), agentDir.LastSequence())
 		q.copy = c
-		for _, number := range unused { // Cancel each unused sequence number in the copy, because another report may get that number.
+		// The killed agent noted these sequence numbers but never used them, so cancel them. Other reports may get them
+		// now, and after another restart this queue's reports would wrongly look saved.
+		for _, number := range unused {
 			q.note(queueLine{Number: number})
 		}
 		queues = append(queues, q)
@@ -68,8 +72,9 @@ func inheritQueues(agentDir *storage.AgentDir) (queues []*queue) {
 	return queues
 }
 
-// parseQueue returns the unsaved reports of a copy: those without a sequence number up to lastUsed. It also returns the
-// numbers above lastUsed that the copy mentions.
+// parseQueue parses a queue's backup file, and returns the reports that were never saved. A report was saved if the
+// file gives it a sequence number of at most lastUsed. The second result lists the file's higher numbers, which were
+// never used.
 func parseQueue(data []byte, lastUsed uint64) (q *queue, unused []uint64) {
 	q = &queue{}
 	if len(data) == 0 {

@@ -16,15 +16,15 @@ const (
 	maxAccounts  = 1024        // accounts tracked; beyond this, all counts are reset
 )
 
-// putRefusal reports a refusal, unless there were too many like it.
+// putRefusal reports a refused login or sudo run, subject to the rate limits of refusalLimiter.
 func (o *outbox) putRefusal(service string, account statement.Account, grant broker.Stem, why string) {
 	if !o.refusals.allow(account, grant, service+"\x00"+why) {
 		return
 	}
 	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: o.clock.Now(),
 		Why: why}
-	// Older brokers may reject an unusual account name, and a refused account need not be in any policy. Put the name
-	// into the reason instead.
+	// A refused account can have any name, and older brokers may reject a report whose Account field has unusual
+	// characters. Move such a name into the reason.
 	if account != "" && !account.IsPlain() {
 		report.Account = ""
 		report.Why = string(account) + ": " + why
@@ -45,9 +45,10 @@ type refusalLimiter struct {
 	reported map[statement.Account][]time.Duration // boottimes of an account's last refusals
 }
 
-// allow reports whether a refusal may be reported now, and if so counts it. A refusal under a grant also suppresses the
-// same refusal without a grant, because sshd asks several times per login. It does not suppress one under another
-// grant.
+// allow reports whether a refusal may be reported now, and if so counts it.
+//
+// sshd asks several times per login, and the grant is not always known. So a refusal without a grant counts as a repeat
+// of the same refusal with a grant. Refusals under different grants are reported separately.
 func (l *refusalLimiter) allow(account statement.Account, grant broker.Stem, why string) bool {
 	key := string(account) + "\x00" + why
 	isRepeat := l.same.Recently(key, refusalPause)

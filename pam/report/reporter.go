@@ -29,7 +29,8 @@ type Host interface {
 	IsRemoved() bool
 	// AccountOf returns the own account of a grant's holder; "" for a grant that is not known.
 	AccountOf(grant string) statement.Account
-	// BrokerRules is the version of the rules by which brokers decide; 0 while it is not known.
+	// BrokerRules returns the brokers' rules version, which says what features they support (see broker/feature). It
+	// returns 0 until the version is known.
 	BrokerRules() int64
 	// HasDailyBudget reports whether the policy limits a host's reports per day.
 	HasDailyBudget() bool
@@ -45,7 +46,8 @@ type Agent interface {
 	SudoLogsRuns() bool
 	// UnitsWithSessions returns the cgroups of the grants that have sessions.
 	UnitsWithSessions() map[broker.Stem]system.Cgroup
-	// HasWindowFile reports whether the agent opened the grant, so that its unit ends with its window.
+	// HasWindowFile reports whether the agent really opened this grant on the host. If so, the grant's unit is stopped
+	// when the grant ends.
 	HasWindowFile(broker.Stem) bool
 }
 
@@ -58,8 +60,8 @@ type Config struct {
 	Clock    clock.Clock
 	Log      *slog.Logger
 
-	// RunDir holds copies of the reports that are not on disk, so that they survive a restart of the agent. If it is
-	// empty, they are kept only in memory, and their loss leaves no gap.
+	// RunDir is a directory in /run for copies of the reports that are not on disk yet, so that they survive a restart
+	// of the agent. If RunDir is "", a restart loses those reports, and brokers cannot tell that any are missing.
 	RunDir string
 
 	SudoLog string // the file to which sudo logs what runs under grants
@@ -98,8 +100,8 @@ func New(c Config) (*Reporter, error) {
 	return r, nil
 }
 
-// Run saves reports and reads sudo's log until ctx ends, and then saves what is left. Let ctx end after the agent has
-// stopped, so that the reports of its last answers are saved.
+// Run saves reports and reads sudo's log until ctx ends, and then saves what is left. Cancel ctx only after the agent
+// has stopped answering sshd and sudo, so that the last sessions and refusals are saved too.
 func (r *Reporter) Run(ctx context.Context, a Agent) {
 	r.sudoRuns.agent = a
 	var tasks sync.WaitGroup

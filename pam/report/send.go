@@ -18,20 +18,21 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Brokers accept ten reports a second from a host, only with increasing sequence numbers, and raise an alert at a gap.
-// Urgent reports can still overtake others, because a report is renumbered when it is sent.
+// Brokers accept ten reports a second from a host. They require increasing sequence numbers, and raise an alert if a
+// number is missing. To let urgent reports overtake a backlog, a report gets its final number only when it is sent.
 //
-// Each file is named after the number that its report got when it was written. The next report to be sent is signed
-// again with the lowest unused number. A report that overtook others leaves its file behind as a placeholder, because a
-// later report has to use that number. So with P placeholders the next number is that of file P+1, and brokers see a
-// gap exactly when a report was dropped or its file removed.
+// Each file is named after the number that its report got when it was written. When a report is sent, it is signed
+// again with the lowest unused number. For example, if files 5, 6 and 7 are waiting and 7 is urgent, then 7 is sent as
+// 5, 5 as 6, and 6 as 7. File 7 stays behind as a placeholder until its number is used. So with P placeholders, the
+// next number is that of the (P+1)th file. Brokers see a gap only if a report was really dropped, or its file removed.
 //
 // If a broker's answer is lost, the report must be sent again before any other, with the same number. That gives the
 // same bytes, which brokers count once. The report to resend is always known: it is the summary that sums.go is
 // sending, or the file marked as overtaking, or else the first file.
 //
 // Readers of the audit log assume that a grant's reports are complete once they see its end or any later report. So an
-// overtaking report is marked as ahead. If it is the end of a grant, a second end is queued behind all waiting reports.
+// overtaking report carries a mark that says it is out of order. If it reports the end of a grant, that end is reported
+// a second time, after all waiting reports.
 
 // Marks in the name of a report's file, between its number and ".json".
 const (
@@ -96,7 +97,8 @@ func (f file) isPlaceholder() bool { return f.has(markPlaceholder) }
 
 func (f file) partMark() string { return fmt.Sprintf("%s%016d", markPart, f.number()) }
 
-// slots returns how many slots of the state directory a file takes.
+// slots returns how much a file counts towards the queue's limit. A single report counts as 1, and a batch has its
+// count in the file name.
 func (f file) slots() int {
 	slots := 1
 	if _, rest, isBatch := strings.Cut(string(f), markBatch); isBatch {
@@ -116,7 +118,7 @@ func slotsOf(names []string) (slots int) {
 type listing struct {
 	files        []file
 	placeholders int
-	last         uint64 // the highest number that a file has had
+	last         uint64 // the last sequence number assigned, even if its file is gone
 }
 
 // nextNumber returns the number of the report that is sent next.
@@ -128,10 +130,13 @@ func (o *outbox) nextNumber(l listing) uint64 {
 	return number - min(number, o.sums.Unused)
 }
 
-// LastNumber returns the number that the audit log must have reached once no report is waiting. It includes the reports
-// of earlier agents, and those that were lost or refused.
+// LastNumber returns this host's highest report sequence number so far. Once the queue is empty, the audit log should
+// have the host's reports up to this number. It counts the reports of earlier agents too, and those that were lost or
+// refused.
 func (o *outbox) LastNumber() uint64 {
-	unused := o.unused.Load() // read this first, or summarising a report meanwhile could make the result too low
+	// Both counters only grow while reports are being summarised. Load the one that we subtract first, so that a race
+	// cannot make the result too low.
+	unused := o.unused.Load()
 	return max(o.agentDir.CachedSequence(), unused) - unused
 }
 
@@ -150,15 +155,16 @@ func (o *outbox) list() (listing, error) {
 	return l, err
 }
 
-// leastOvertaken is how many files must be ahead of an urgent report before it overtakes them. Fewer files are sent in
-// about a second, so on an ordinary day the audit log stays in chronological order.
+// leastOvertaken is the smallest backlog that an urgent report overtakes. A smaller backlog is sent in about a second
+// anyway, so the audit log normally stays in chronological order.
 //
-// An urgent report also overtakes a single batch, because brokers may delay a batch for seconds. Reports of an end do
-// not, because they would then have to be sent twice.
+// As an exception, an urgent report overtakes even a single batch, because brokers may delay a batch for seconds. That
+// exception does not apply to the end of a grant or session, which would have to be sent twice if it overtook anything.
 const leastOvertaken = 10
 
-// next returns the position of the report to send next. Unless mayOvertake is set, it does not choose a new urgent
-// report over the first file or the parts split from it.
+// next returns the index of the file to send next. A report that is already marked as overtaking comes first. Next
+// comes an urgent report that is stuck behind a backlog, but only if mayOvertake is set. After that come the parts of a
+// split batch, and finally the oldest file.
 func (l listing) next(mayOvertake bool) int {
 	urgent := -1
 	part := 0
@@ -186,8 +192,8 @@ func (l listing) passesBatch(urgent int) bool {
 	return !l.files[urgent].has(markEnd) && slices.ContainsFunc(l.files[:urgent], func(f file) bool { return f.has(markBatch) })
 }
 
-// Pauses before retrying after a broker could not accept a report. firstSendPause is how long the brokers' per-host
-// rate limit takes to refill.
+// The shortest and longest pause before a report is retried. The shortest is just long enough for the brokers' per-host
+// rate limit to refill.
 const (
 	firstSendPause = time.Second
 	maxSendPause   = 10 * time.Second
@@ -213,7 +219,9 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 		}
 
 		wait := o.clock.After
-		if err == nil { // nothing is waiting, so wake up with the other loops
+		// If all reports are sent, the exact pause does not matter. Tick wakes this loop together with the agent's
+		// other loops, which is cheaper.
+		if err == nil {
 			wait = o.clock.Tick
 		}
 		select {
@@ -316,9 +324,12 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	return nil
 }
 
-// renumber moves all waiting reports to higher numbers, because brokers have seen the next one already. That happens
-// after a boot in which the disk was never writable, and on a machine that was restored from a snapshot. What else was
-// reported then is not known, so the numbers in between are a gap. It returns errChanged if it succeeds.
+// renumber gives all waiting reports much higher sequence numbers, because the brokers have already seen the number
+// that we tried. It returns errChanged if it succeeds.
+//
+// This happens when the host has forgotten numbers that it used, because its disk was never writable during an earlier
+// boot, or because it was restored from a snapshot. We cannot know which reports were made in that time, so the skipped
+// numbers deliberately show as a gap.
 func (o *outbox) renumber(refused error) error {
 	o.log.Warn("the brokers have seen this host's next report number already; the audit log will show a gap", "error", refused)
 	o.filesMu.Lock()
@@ -326,8 +337,9 @@ func (o *outbox) renumber(refused error) error {
 
 	skip := uint64(storage.UnknownNumbers)
 	if o.renumbered > 0 {
-		// The first skip was too small: the machine's snapshot is old, or was restored before. Skip to the time in
-		// milliseconds, which grows faster than any host's sequence numbers.
+		// We have skipped ahead once, and the brokers had seen that number too. The machine's snapshot must be old, or
+		// was restored before. Jump to the Unix time in milliseconds, which grows faster than any host's sequence
+		// numbers.
 		last := o.agentDir.LastSequence()
 		skip = max(last+skip, uint64(o.clock.Wall().UnixMilli())) - last
 	}
@@ -343,14 +355,15 @@ func (o *outbox) renumber(refused error) error {
 	return cmp.Or(err, errChanged)
 }
 
-// saveSecondEnd is called before a report overtakes others. If the report is the end of a grant, it queues a repeat of
-// that end behind all waiting reports.
+// saveSecondEnd is called before a report is sent ahead of older ones. If it reports the end of a grant, a second such
+// report is added to the back of the queue. That one tells readers of the audit log that the grant's reports are
+// complete.
 func (o *outbox) saveSecondEnd(name file) error {
 	end, err := o.read(string(name))
 	if err != nil || end.What != statement.GrantEnded {
 		return nil // a read error is handled when the file is sent
 	}
-	if end.IsEndAhead() { // lastruns.go has already arranged to repeat this report
+	if end.IsEndAhead() { // sudoRuns.putEnd has marked this report, and will queue the second report itself
 		return nil
 	}
 
@@ -394,7 +407,8 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	}
 
 	report.Sequence = number
-	// Mark only urgent reports as sent ahead. The parts of a split batch overtake only that batch's last report.
+	// Tell readers of the audit log that an urgent report is out of order. The parts of a split batch are also marked
+	// as overtaking, but they arrive in their original order, and so need no such note.
 	if name.has(markOvertaking) && name.has(markUrgent) {
 		if report.What == statement.GrantEnded && !report.IsAhead() {
 			report.Why += statement.WhyAhead
@@ -404,7 +418,7 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	return statement.Sign(report, o.signer)
 }
 
-// rename gives a file another mark.
+// rename renames a report's file, to change a suffix such as "-overtaking".
 func (o *outbox) rename(from, to file) error {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()

@@ -7,17 +7,18 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The first three quarters of the queue's slots are shared. Of the last quarter each user gets an eighth, so that one
-// user's sudo runs cannot crowd out the reports about others.
+// Once the queue of reports is three quarters full, each user may fill only an eighth of the remaining quarter. This
+// keeps one user's sudo runs from crowding out the reports about other users.
 
-// share counts one user's reports in the last quarter of the queue.
+// share counts the reports about one user that were queued since the queue became three quarters full.
 type share struct {
 	routine, closed int
 	dropping        bool // the dropping of this user's reports has been logged
 }
 
-// checkShare refuses a routine report if its user's share is used up. Reports of closed sessions are merged instead.
-// The caller holds filesMu.
+// checkShare applies the per-user limit while the queue is nearly full. Over that limit, it refuses a routine report
+// about the user. A "session closed" report is not refused; the queued ones are merged to free space instead. The
+// caller holds filesMu.
 func (o *outbox) checkShare(report statement.Report) error {
 	size := o.maxWaiting / 32
 	if o.count < o.maxWaiting*3/4 || size == 0 {

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// reportedPrivileges is the last report about privileges that exist without a grant, and since when each is known.
+// reportedPrivileges remembers the last report about privileges that exist without a grant. Its Since field has the
+// time from which each privilege is known to have existed.
 type reportedPrivileges struct {
 	Reported []string                  `json:"told"` // the reported privileges, without their times
 	At       statement.Time            `json:"at"`   // when the report was made; 0 if never

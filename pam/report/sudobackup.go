@@ -12,8 +12,8 @@ import (
 // sudo's log is in /run, so that sudo never waits for a disk. Its lines wait there for some seconds before they are
 // reported. Each poll saves them in the state directory, so that a power cut does not lose them.
 
-// maxBackup is how many bytes of the log are saved, enough for a few hundred runs. The loss of any more is visible,
-// because every power cut leaves a gap in the sequence numbers.
+// maxBackup is how many bytes of sudo's log are copied to disk, enough for a few hundred runs. A power cut loses any
+// lines beyond that. The loss is not silent, because brokers see a gap in the report numbers after every power cut.
 const maxBackup = 1 << 20
 
 // backUp saves the lines that are not reported yet, if they have changed.
@@ -31,7 +31,8 @@ func (r *sudoRuns) backUp() {
 	r.backup = text
 }
 
-// restore puts the saved lines back, unless the log still has them because there was no reboot.
+// restore copies the unreported lines from the backup on disk to sudo's log in /run, which a reboot empties. If the log
+// is not empty, only the agent has restarted, and the log still has those lines.
 func (r *sudoRuns) restore() {
 	var err error
 	if r.backup, err = r.out.agentDir.Read(storage.SudoBackupFile); err == nil && r.file.IsEmpty() {

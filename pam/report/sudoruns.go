@@ -22,13 +22,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// sudoRuns matches what sudo logged with the sessions that the agent started, and reports the command line of each
-// sudo run.
+// sudoRuns reports the command line of each sudo run. To do so, it pairs the lines of sudo's log with the sessions that
+// the agent started.
 //
-// sudo's log has no pids. A line matches a session that has the same caller and target account, was requested before
-// the line was written, and whose sudo command line ends with the line's words. For sudo -i and -s the words differ, so
-// only the time is used. Only runs by the same user as the same account can be confused. Those are under the same
-// grants, and each line is reported once, in the order in which the sessions were requested.
+// sudo's log has no pids, so the pairing is a heuristic. The line and the session must have the same caller and target
+// account, and the session must have been requested before the line was written. The session's sudo command line must
+// also end with the logged command. That does not hold for sudo -i and -s, which are paired by time.
+//
+// A wrong pairing can only swap runs with the same caller and target account, and those are under the same grants. Each
+// line is still reported once, in the order in which the sessions were requested.
 //
 // A session without a line is reported with the command as it was typed. This applies to all sessions on a host where
 // sudo cannot write our log, or writes an administrator's log instead.
@@ -44,7 +46,8 @@ type sudoRuns struct {
 	started []*system.Session    // sessions started since the last poll
 	waiting map[broker.Stem]bool // the grants of the sessions whose commands are not reported yet
 	ends    []secondEnd          // repeated reports of grant ends, waiting for their sudo runs; see lastruns.go
-	behind  time.Time            // the agent's start time; zero once all log lines from before then are reported
+	// Set to the agent's start time if sudo's log had unread lines then; reset to zero once those lines are reported.
+	behind time.Time
 
 	// Only the run method uses the fields below.
 	sessions []*system.Session // sessions not yet matched to a log line, sorted by Asked
@@ -74,17 +77,18 @@ const (
 
 // Time limits for matching sudo's log lines with sessions.
 const (
-	// minWait is how old a line must be before it is matched. sudo writes the line before the command starts, so
-	// matching at once could pick another run's session. The earliest line gets the earliest session, which matches as
-	// many as possible.
+	// minWait is how long a log line waits before it is paired with a session. sudo writes the line before the command
+	// starts, so the right session may not exist yet, and we could pick another run's. Lines and sessions are then
+	// paired oldest first, which gives the most pairs.
 	minWait = 2 * time.Second
-	// maxWait is how long a line waits for its session; nothing more is read from the log meanwhile. A session
-	// waits longer for its line.
+	// maxWait is how long a log line waits for a matching session before it is reported without one. No further lines
+	// are read meanwhile, so a session must wait longer for its line: up to maxSessionWait.
 	maxWait        = 5 * time.Second
 	maxSessionWait = 4 * maxWait
-	// clockSlack is how much sudo's and the agent's clock readings may differ. lateSlack is how long after writing its
-	// line sudo may request the session in PAM's open_session, which it does if the agent had no capacity in the
-	// account phase.
+	// clockSlack is how much sudo's and the agent's clock readings may differ.
+	//
+	// lateSlack is how long after its log line a session may be requested. Normally the session comes first, in PAM's
+	// account phase. But if the agent had no capacity then, sudo requests it later, in open_session.
 	clockSlack = 10 * time.Millisecond
 	lateSlack  = time.Second
 	// maxSessions is how many sessions may wait for their line.
@@ -104,8 +108,8 @@ func newSudoRuns(c Config, out *outbox) *sudoRuns {
 	return r
 }
 
-// sessionStarted notes a session of sudo. Its command line is in the log already, or will be when the log is read
-// next.
+// sessionStarted notes a new sudo session, so that a later poll can pair it with its line in sudo's log. It ignores SSH
+// logins.
 func (r *sudoRuns) sessionStarted(s system.Session) {
 	if s.Service == "sshd" || r.file.Path == "" {
 		return
@@ -165,7 +169,9 @@ func (r *sudoRuns) pollAt(now time.Duration) {
 
 	r.out.Flush()
 	r.taken = nil
-	r.backUp() // before RemoveTaken, or a restarted agent could restore reported lines
+	// Update the backup before calling RemoveTaken. Otherwise a restarted agent could restore the old backup, and
+	// report its lines twice.
+	r.backUp()
 	if err := r.file.RemoveTaken(); err != nil {
 		r.journal.Error("cannot remove the reported part of sudo's log; it is reported again after a restart", "error", err)
 	}
@@ -195,7 +201,8 @@ func (r *sudoRuns) read(now time.Duration) {
 	}
 }
 
-// match reports lines with their sessions, and those lines and sessions that have waited too long.
+// match pairs the lines of sudo's log with sessions, and reports each pair. A line or a session that has waited too
+// long for its counterpart is reported alone.
 func (r *sudoRuns) match(now time.Duration) {
 	r.takeStarted()
 	for _, rule := range matchRules {
@@ -222,7 +229,8 @@ func (r *sudoRuns) match(now time.Duration) {
 		return
 	}
 	wall := r.clock.Wall()
-	// If sudo is not logging, for example for lack of space, sessions need not wait for a line.
+	// If sudo is not writing our log, for example because /run is full, no line will arrive. Then report the sessions
+	// at once.
 	isLogged := len(r.lines) > 0 || (r.agent.SudoLogsRuns() && r.file.HasRoom())
 	r.sessions = slices.DeleteFunc(r.sessions, func(s *system.Session) bool {
 		switch {
@@ -238,7 +246,8 @@ func (r *sudoRuns) match(now time.Duration) {
 	})
 }
 
-// Why a report has the command as it was typed, without the path that sudo found for it.
+// Notes for a report whose command comes from sudo's command line instead of its log. Such a command lacks the full
+// path that sudo resolved.
 const (
 	asTyped = "as typed"
 	// sudo should have logged the run: somebody made sudo log elsewhere, or removed the line.
@@ -248,14 +257,14 @@ const (
 // matchRule says which sessions fit a line.
 type matchRule struct {
 	after   time.Duration // how long a log line must have waited before this rule applies
-	isTyped bool          // the session's command line must end with the line's words
-	early   time.Duration // how long before the logged start time the session may have been requested; 0 means no limit
+	isTyped bool          // sudo's command line in the session must end with the logged command and arguments
+	early   time.Duration // the session may be at most this much older than the start time in the log line; 0 means no limit
 }
 
 // matchRules are tried in this order, each for all lines that have waited long enough.
 var matchRules = []matchRule{
 	{minWait, true, clockSlack},
-	{minWait, true, 0}, // sudo 1.9.16 takes its start time after it has asked the agent
+	{minWait, true, 0}, // Allow an older session, because sudo 1.9.16 logs a start time from after it requested the session.
 	{minWait, false, clockSlack},
 	{maxWait, false, maxWait},
 }
@@ -286,7 +295,9 @@ func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
 	if i >= 0 {
 		r.report(*r.sessions[i], l.Command, "")
 		r.noteMatch(l, r.sessions[i])
-		copy(r.sessions[1:], r.sessions[:i]) // shift the front of the slice, where most matches are
+		// Delete element i by shifting the elements before it. That is cheaper than slices.Delete, because i is usually
+		// small.
+		copy(r.sessions[1:], r.sessions[:i])
 		r.sessions[0] = nil
 		r.sessions = r.sessions[1:]
 	}
@@ -299,8 +310,9 @@ func (r *sudoRuns) noteMatch(l logLine, s *system.Session) {
 	r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.Entry, *s})
 }
 
-// wasReportedAsTyped reports whether a line's session was already reported without it, as happens when the disk was
-// full. Each session accounts for only one line.
+// wasReportedAsTyped reports whether a log line came too late, so that its run was already reported from sudo's command
+// line. That happens when the file system was full. The matching session is then forgotten, so that it cannot hide a
+// second line.
 func (r *sudoRuns) wasReportedAsTyped(l logLine) bool {
 	for i, s := range r.typed {
 		if !l.mayBeOf(s) || s.Asked < l.Started.Add(-maxWait).UnixNano() {
@@ -343,8 +355,9 @@ func (r *sudoRuns) report(s system.Session, command, why string) {
 	r.out.Put(ran)
 }
 
-// reportUnmatched reports a line that has no session, because the session started before the agent did or the run
-// belongs to no grant. Brokers with an older rules version accept no run without a grant, so they get a gap instead.
+// reportUnmatched reports a log line that matches no session. Either the session started before the agent did, or the
+// run belongs to no grant. Older brokers reject a run without a grant, so for them it skips a sequence number instead,
+// which shows that a report is missing.
 func (r *sudoRuns) reportUnmatched(l logLine) {
 	stem, found := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	as, err := statement.ParseAccount(l.RunAs)
@@ -366,9 +379,11 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 	}
 }
 
-// reportRefusal reports a run that sudo itself refused. The agent's refusals through PAM have been reported already.
-// Repeats are limited to one a minute per command, not per reason: sudo gives the same reason for most refusals, so a
-// harmless command would hide the next one.
+// reportRefusal reports a run that sudo itself refused. It skips runs that the agent refused through PAM, which are
+// already reported.
+//
+// Identical refusals are reported only once a minute, and the comparison includes the command. sudo gives the same
+// reason for most refusals, so otherwise a user could hide an attempt by trying a harmless command first.
 func (r *sudoRuns) reportRefusal(l logLine) {
 	account, err := statement.ParseAccount(l.Caller)
 	why := text.Shorten("sudo: "+l.Reason+": "+l.Command+" as "+l.RunAs, statement.MaxReason)
@@ -389,6 +404,6 @@ func (r *sudoRuns) reportRefusal(l logLine) {
 // isFromPAM reports whether sudo's reason means that PAM's account phase refused. It compares text, because sudo logs
 // no error code.
 func isFromPAM(why string) bool {
-	return strings.HasPrefix(why, "PAM account management error: ") || // libpam translates what follows
+	return strings.HasPrefix(why, "PAM account management error: ") || // the rest of this message depends on the locale
 		why == "account validation failure, is your account locked?"
 }

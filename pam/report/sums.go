@@ -15,22 +15,26 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Once a host has spent its daily budget, brokers refuse its reports of sessions and sudo runs without consuming their
-// sequence numbers. The host adds each refused report to a summary (sum) for its grant. It sends a grant's first
-// summary at once, so that readers know that details are missing, and later ones at most every sumPause. Every report
-// is still offered to the brokers first, because only they know when the budget resets.
+// The policy can limit how many reports a host sends per day. Beyond that budget, brokers refuse reports of sessions
+// and sudo runs, and the refused sequence number stays free.
+//
+// The host then counts each refused report in a summary for its grant, which the code calls a sum. It sends a grant's
+// first summary at once, so that readers of the audit log know that details are missing. Later summaries are at least
+// sumPause apart. The host still tries to send every report first, because only the brokers know when the budget
+// resets.
 
 const sumPause = 5 * 60 // minimum number of seconds between two summaries for the same grant
 
 // sums holds the summaries of reports that exceeded the budget. Only the goroutine of Send uses it, and each change is
 // saved before it takes effect.
 type sums struct {
-	// Unused counts the sequence numbers that summarised reports left unused. It is subtracted from the number of every
-	// report sent, so summarising neither creates nor hides a gap.
-	Unused  uint64           `json:"unused"`
-	Added   uint64           `json:"added"` // the sequence number of the last report summarised, whose file may still exist
-	Grants  []grantSum       `json:"grants,omitempty"`
-	Sending *statement.Proof `json:"sending,omitzero"` // an unanswered summary, sent before any other report
+	// Unused counts the sequence numbers that were never sent, because their reports went into a summary. Each later
+	// report's number is lowered by this amount. Brokers thus see consecutive numbers, unless a report was really lost.
+	Unused uint64     `json:"unused"`
+	Added  uint64     `json:"added"` // the sequence number of the last report summarised, whose file may still exist
+	Grants []grantSum `json:"grants,omitempty"`
+	// A signed summary that no broker has answered yet; it must be sent before any other report.
+	Sending *statement.Proof `json:"sending,omitzero"`
 }
 
 // grantSum summarises one grant's reports since its last summary was sent.
@@ -69,9 +73,9 @@ func (o *outbox) putSums(next sums) error {
 // Expired for reports.
 func isOverBudget(err error) bool { return broker.KindOf(err) == broker.Expired }
 
-// addToSum adds the report in a file to its grant's summary instead of sending it. The brokers' refusal alone is not
-// enough: unless the policy has a budget and this kind of report may be summarised, addToSum fails and the report stays
-// queued.
+// addToSum counts a report in its grant's summary, after the brokers have refused it as over the daily budget. It does
+// not take their word for that. It fails, and the report stays queued, unless the policy really has a budget and this
+// kind of report may be summarised.
 func (o *outbox) addToSum(name file, refused error) error {
 	report, err := o.read(string(name))
 	if err != nil {
@@ -104,8 +108,9 @@ func (o *outbox) addToSum(name file, refused error) error {
 	return o.putSums(next)
 }
 
-// signDueSum signs one due summary with the given number and stores it in Sending. It forgets grants that have nothing
-// new. Call it only when no other report is awaiting an answer.
+// signDueSum picks a grant whose summary is due, signs the summary with the given sequence number, and stores it in
+// sums.Sending. Due summaries that are empty are dropped. Call it only when no other report is awaiting a broker's
+// answer.
 func (o *outbox) signDueSum(number uint64) error {
 	now := o.clock.Now()
 	next := o.sums
@@ -131,8 +136,8 @@ func (o *outbox) signDueSum(number uint64) error {
 	return o.putSums(next)
 }
 
-// has reports whether a file's report is already in a summary, which happens if the agent stopped before removing the
-// file.
+// has reports whether the report in this file was already counted in a summary. Such a file still exists only if the
+// agent stopped between updating the summary and removing the file.
 func (s sums) has(name file) bool { return s.Added != 0 && name.number() == s.Added }
 
 func (s sums) hasDue(now statement.Time) bool {
@@ -146,7 +151,9 @@ func (o *outbox) sendSum(ctx context.Context, submit func(context.Context, state
 		return err
 	case err != nil:
 		o.log.Warn("the broker refused a summary of reports; it is not sent again", "error", err)
-		if broker.KindOf(err) == broker.Conflict { // renumber, or the next number might be accepted and hide the loss
+		// Conflict means that the brokers already have a report with this number. Skip ahead to leave a gap. If they
+		// accepted the very next number, nobody would notice that the summary was lost.
+		if broker.KindOf(err) == broker.Conflict {
 			return errors.Join(o.forgetSending(), o.renumber(err))
 		}
 	}

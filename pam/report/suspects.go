@@ -24,11 +24,12 @@ func (b *baseline) newReach(idle bool) *reach {
 	return &reach{append(slices.Clone(b.Uids), b.Holder), idle}
 }
 
-// noteWaysToRoot treats a grant as root access if it gives an account that has its own sudo rule or a privileged group
-// such as docker. This lasts until the grant ends, because root could remove the privilege before a later scan.
+// noteWaysToRoot finds the accounts that can become root without a grant, through their own sudo rule or a group such
+// as docker. The holder of a grant for such an account could have made any change, like root. That is never undone for
+// the grant, because the holder could have removed the privilege before a later scan.
 func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	if !found.Enforcing {
-		return // in observe mode, no holder is ruled out anyway
+		return // in observe mode, every holder is a suspect for every change anyway
 	}
 
 	var asRoot []uint32
@@ -51,8 +52,8 @@ func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	}
 }
 
-// widenToRoot adds uid 0 to the baseline if the grant gives one of the accounts in asRoot. It reports whether the
-// baseline changed.
+// widenToRoot treats the grant as giving root if it gives any account in asRoot, the accounts that can become root. It
+// reports whether that changed the baseline.
 func (b *baseline) widenToRoot(asRoot []uint32) bool {
 	if slices.Contains(b.Uids, 0) || !slices.ContainsFunc(b.Uids, func(uid uint32) bool { return slices.Contains(asRoot, uid) }) {
 		return false
@@ -73,9 +74,11 @@ func (w *residueWatcher) markUsed(stems ...broker.Stem) {
 	}
 }
 
-// idleFile lists the grants that were still unused when the agent stopped. A killed agent leaves no such file, and then
-// every grant counts as used. Otherwise a holder could escape suspicion by killing the agent before it saved the
-// grant's first use.
+// idleFile lists the grants that had never had a session when the agent stopped. Their holders are not blamed for
+// changes.
+//
+// The file is written only at a clean stop, so after a kill every grant counts as used. If we saved each grant's first
+// use instead, a holder could escape suspicion by killing the agent before that write.
 const idleFile = "idle"
 
 // saveIdle writes idleFile. Call it only after the agent has stopped starting sessions.
@@ -120,8 +123,8 @@ type finding struct {
 // maxBeside is the most overlapping grants that a report names, which is as many as fit into one item.
 const maxBeside = 8
 
-// attribute divides the findings after a grant into those that its holder may have caused, and the rest. In observe
-// mode the holder is never ruled out, because users need no grant there.
+// attribute splits the changes found after a grant into those that its holder could have made, and the rest. In observe
+// mode, all changes go into the first group, because the holder may have had more access than the grant gave.
 func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, processes, gaps []string) (own, others hostprivileges.Residue) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -146,7 +149,8 @@ func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, 
 	return own, others
 }
 
-// residueOf returns the findings together with the overlapping grants that could also have caused any of them.
+// residueOf builds the content of a report about changes left behind. It lists the changes, and names the other grants
+// that were open at the same time and whose holders could have made any of them.
 func (b baseline) residueOf(found []finding, enforcing bool) hostprivileges.Residue {
 	var r hostprivileges.Residue
 	for _, f := range found {
@@ -155,7 +159,9 @@ func (b baseline) residueOf(found []finding, enforcing bool) hostprivileges.Resi
 
 	var beside []string
 	for _, stem := range b.With {
-		other := b.others[stem] // nil if the other grant's changes were reported before the agent restarted
+		// After an agent restart, this is nil for a grant whose changes were already reported. We no longer know what
+		// that grant allowed, so it stays a suspect.
+		other := b.others[stem]
 		if slices.ContainsFunc(found, func(f finding) bool { return !enforcing || other == nil || other.covers(f.Change) }) {
 			beside = append(beside, string(stem.Grant()))
 		}

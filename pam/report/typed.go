@@ -12,8 +12,8 @@ import (
 
 var (
 	variable = regexp.MustCompile(`^[A-Za-z_]\w*=`)
-	// These match the options that take the next word as their value in both sudo and sudo-rs, and the options that do
-	// not.
+	// optionBeforeValue matches the sudo options whose value is the next word, such as -u. optionAlone matches those
+	// that are complete in one word, such as -n. Both patterns hold for classic sudo and for sudo-rs.
 	optionBeforeValue = regexp.MustCompile(`^-[AbEHkKnPSis]*[gpu]$`)
 	optionAlone       = regexp.MustCompile(`^(-[AbEHkKnPSis]+|--[a-z-]+=.*)$`)
 )
@@ -26,8 +26,11 @@ func typedCommand(cmdline string) string {
 	return wholeLine(cmdline)
 }
 
-// wholeLine returns the command line including sudo and its options, so that misparsing an option cannot hide the
-// command. It redacts the values of variables, which may be secrets, but only those that certainly precede the command.
+// wholeLine returns the whole command line, including sudo and its options, so that misparsing an option cannot hide
+// the command.
+//
+// It redacts the values in VAR=value arguments, which may be secrets. It stops redacting at the first word that it does
+// not recognise, because the command may start there.
 func wholeLine(cmdline string) string {
 	words := strings.Split(strings.TrimSuffix(cmdline, "\x00"), "\x00")
 	edits := strings.Contains(path.Base(words[0]), "sudoedit")

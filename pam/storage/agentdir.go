@@ -74,7 +74,8 @@ type AgentDir struct {
 	failedRead    atomic.Pointer[error] // the last read error from a hung disk or a resource shortage; see Load
 	needsReserve  atomic.Bool           // the disk space that is reserved for revocations may have shrunk
 
-	// numbering guards the last report number that was used, and the last that is reserved on disk.
+	// The numbering mutex guards the two fields below. usedNumber is the last sequence number given to a report.
+	// reservedNumber is the number saved on disk, up to which reports can be numbered without another write.
 	numbering                  sync.Mutex
 	usedNumber, reservedNumber uint64
 

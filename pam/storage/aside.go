@@ -31,7 +31,7 @@ func (s *AgentDir) DropOldAside(now statement.Time) error {
 // DropOldAside deletes it later.
 func (s *AgentDir) SetAside(why error, parts ...string) {
 	if errors.Is(why, ErrHung) || IsShortage(why) {
-		return // nothing is known to be wrong with the file
+		return // the read failed for a temporary reason, so the file may be fine
 	}
 	from := filepath.Join(parts...)
 	to := s.asidePath(parts...)

@@ -14,10 +14,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Each unsaved change has a copy in /run, so that restarting the agent undoes none. A reboot loses the copies, and a disk
-// that has turned read-only cannot record that loss. So the agent marks the disk when it starts, and removes the mark when
-// it stops with everything saved. An agent that finds the mark without a complete set of copies knows that reports may
-// be lost.
+// Each change that is not on disk yet has a copy in /run, so that it survives a restart of the agent.
+//
+// A reboot loses those copies, and the next agent must find out. A disk that has turned read-only cannot be told at
+// that point, so the agent creates reportingFile in advance, when it starts. It removes the file when it stops with
+// everything saved. An agent that finds the file, but no complete set of copies, knows that reports may have been lost.
 
 const (
 	// reportingFile exists on disk from the agent's start until it stops with everything saved. packaging/lab removes
@@ -26,8 +27,8 @@ const (
 	copyDirPrefix = "reports-" // the prefix of the directory of copies in /run; a hash of the host's identity follows
 	// completeFile exists in copyDir while every unsaved change has a copy there.
 	completeFile = "complete"
-	// lostFile is created in copyDir when an agent finds that changes may be lost, and removed once it has left a gap
-	// in the report numbers.
+	// lostFile, in copyDir, means that changes may have been lost and that the brokers cannot see this yet. The agent
+	// removes it once it has skipped some report numbers to show the loss.
 	lostFile = "lost"
 	// A copy's file name is copyPrefix plus the original's path, with copySeparator in place of each slash. The first
 	// byte of its content is the kind of change.
@@ -80,7 +81,8 @@ func (s *AgentDir) TakeOver(runDir string) error {
 	if u.mayBeLost {
 		setFlag(lostPath, true)
 	}
-	// If lostFile could not be created, the missing completeFile tells the next agent about the loss.
+	// If changes may be lost but lostFile could not be created, remove completeFile instead. Its absence also tells the
+	// next agent about the loss.
 	setFlag(filepath.Join(dir, completeFile), !u.mayBeLost || hasFlag(lostPath))
 	return nil
 }
@@ -110,8 +112,11 @@ func hasFlag(path string) bool {
 	return err == nil
 }
 
-// noteCopied keeps completeFile accurate. Removing it works even if /run is full, and failing to create it only causes
-// a needless gap in the reports' numbers.
+// noteCopied records whether a path's copy in /run is up to date. It removes completeFile if any copy is not, and
+// creates it again once all are.
+//
+// Errors can be ignored. Removing works even if /run is full. If creating fails, the next agent merely signals a loss
+// of reports that did not happen.
 func (u *unsaved) noteCopied(path string, isCopied bool) {
 	wasComplete := len(u.uncopied) == 0
 	delete(u.uncopied, path)

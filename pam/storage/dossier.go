@@ -12,7 +12,8 @@ import (
 // ProviderKeys are the keys that signed the ID tokens in one grant proof. They were current when it was verified.
 type ProviderKeys map[statement.IssuerName][]idtoken.Key
 
-// dossierFile is a grant proof (broker.Dossier) on disk. Without keys, its format is the same in every release.
+// dossierFile is the format of a grant proof (broker.Dossier) on disk. If ProviderKeys is empty, every older release
+// can read the file too.
 type dossierFile struct {
 	broker.Dossier
 	ProviderKeys ProviderKeys `json:"provider_keys,omitempty"`

@@ -22,8 +22,8 @@ func explainTokenRefusal(err error) error {
 	return err
 }
 
-// Hints for a machine whose enrolment is wrong for it. None suggests removing the host, because on a clone that would
-// remove the original.
+// Hints for a machine whose saved enrolment does not belong to it, such as a cloned VM. None suggests pim-ssh host
+// remove, because a clone shares its name with the original, which would be removed.
 const (
 	ReplaceHint  = "get a join code from pim-ssh host add NAME, then run here: pim-hostd join CODE --replace"
 	EnrolledHint = "check that you are on the right machine; to change its labels: pim-ssh host label NAME KEY=VALUE; " +

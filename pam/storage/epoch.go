@@ -20,14 +20,16 @@ type Epoch struct {
 // IsZero reports whether the brokers were never restored.
 func (e Epoch) IsZero() bool { return e.Epoch == 0 }
 
-// MustBeShown reports whether this host refuses brokers that do not present this epoch. It does so only while the user
-// who signed the restore is still an operator, so that stewards can undo a restore signed with a stolen key. Requests
-// from before the restore stay void.
+// MustBeShown reports whether this host refuses brokers that do not present this restore.
 //
-// If the policy has custodians, enough of them must have signed the restore too, according to the revision that it
-// names or a later one. A host that was offline accepts a restore from before there were custodians, but does not
-// require brokers to present it, because an operator's key alone can sign such a restore at any time. The same applies
-// to a restore without the MFA that operators now need.
+// That requires the restore's signer to still be an operator. So if a restore was signed with a stolen key, stewards
+// can undo it by removing that operator. Requests from before the restore stay void even then.
+//
+// The restore must also have the MFA that operators now need. If the policy now has custodians, enough of them must
+// have signed too, according to the revision that the restore names or a later one.
+//
+// A restore can name an old revision from before those requirements. A host that was offline still accepts it. But the
+// host does not insist on it, because one operator's key is enough to sign such a restore at any time.
 func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	if e.IsZero() {
 		return false

@@ -36,8 +36,8 @@ func (s *AgentDir) HasUnsaved() bool {
 // IsPolicySaved reports whether other programs find the agent's policy on the disk.
 func (s *AgentDir) IsPolicySaved() bool { return len(s.unsaved.below(historyDir+"/")) == 0 }
 
-// maxRefusals is how many failed writes Retry tolerates for each kind of change. It is above one so that a single
-// damaged file does not hold up all others.
+// maxRefusals is the number of failed writes after which Retry moves on to the next group of changes. Retry does not
+// stop at the first failure, because a single damaged file would then block all the others.
 const maxRefusals = 4
 
 // Retry saves the unsaved changes: first those that take access away, then deletions, which free disk space, and then
@@ -90,9 +90,11 @@ func (s *AgentDir) Statfs() (unix.Statfs_t, error) {
 	})
 }
 
-// MayBeOutOfDate reports whether changes may have been lost from both the disk and /run. That is so if the disk refuses
-// the first writes of this boot, or if an earlier agent in this boot could not write its copies. reportingFile alone is
-// not evidence, because every power cut leaves it behind.
+// MayBeOutOfDate reports whether an earlier agent's changes may have been lost from both the disk and /run.
+//
+// The first agent after a boot assumes so if the disk refuses writes, since it may have refused them before the boot
+// too. A later agent assumes so if its predecessor could not write its copies to /run. An unclean stop alone (see
+// reportingFile) does not count, because every power cut is one.
 func (s *AgentDir) MayBeOutOfDate() bool {
 	if s.unsaved.isFirstAgent {
 		err := s.Failure()

@@ -11,30 +11,36 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Forgotten summarises deleted tombstones as time spans that cover their requests. The host accepts no new grant proof
-// for a covered request, whatever the clock says. The spans come from the requests and never from the clock, so they
-// never cover a request that is made later.
+// Forgotten keeps ended grants from being replayed after their tombstones, the files that mark them as ended, are
+// deleted.
+//
+// Instead of listing the requests, it stores upper bounds (spans) on when they were created and on how long they could
+// give access. The host accepts no new grant proof for a request within both bounds, whatever its clock says. The
+// bounds come from the requests and never from the clock, so a request that is made later is not affected.
 type Forgotten struct {
-	// Expired covers the tombstones whose last possible window was over. It refuses nothing that a correct clock would
-	// allow.
+	// Expired covers the requests whose tombstones were deleted after the grant had certainly expired. A host with a
+	// correct clock would refuse all of these anyway.
 	Expired broker.RequestSpan `json:"expired,omitzero"`
-	// Early covers the tombstones that were deleted to free space, by user. It also covers that user's older requests
-	// that are still waiting for approval.
+	// Early covers, for each user, the requests whose tombstones were deleted before expiry to free space. As a side
+	// effect, the host may refuse an older request of that user that is still waiting for approval.
 	Early map[statement.Person]broker.RequestSpan `json:"early,omitempty"`
-	// Anybody is like Early, for tombstones whose user is not known.
+	// Anybody is like Early, but applies to the requests of all users. It is used if a tombstone's user is unknown, or
+	// Early is full.
 	Anybody broker.RequestSpan `json:"anybody,omitzero"`
 }
 
-// maxEarly is the most users in Forgotten.Early. Further users share Anybody, so that the file does not grow with the
-// size of the user directory.
+// maxEarly limits the number of users in Forgotten.Early, so that the file stays small however many users there are.
+// The requests of further users go into Forgotten.Anybody.
 const maxEarly = 1024
 
-// Covers reports whether the request may have had a tombstone that was deleted.
+// Covers reports whether the host must refuse a request, because it may be one of the ended requests whose tombstones
+// were deleted.
 func (f *Forgotten) Covers(request broker.RequestSpan) bool {
 	return f.Expired.Covers(request) || f.Early[request.Person].Covers(request) || f.Anybody.Covers(request)
 }
 
-// Add extends f to cover a request. now must be a time that has certainly passed.
+// Add widens f so that the request stays refused after its tombstone is deleted. The time passed as now must not be
+// ahead of the true time, even if the host's clock is wrong.
 func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 	if request.Until <= now {
 		request.Person = ""
@@ -52,7 +58,7 @@ func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 	f.Early[request.Person] = f.Early[request.Person].Join(request)
 }
 
-// Expire moves the spans that have ended by now to Expired.
+// Expire merges the entries of f.Early and f.Anybody into f.Expired, once their requests can no longer give access.
 func (f *Forgotten) Expire(now statement.Time) {
 	if f.Anybody.Until <= now {
 		f.Expired = f.Expired.Join(f.Anybody)
@@ -66,8 +72,8 @@ func (f *Forgotten) Expire(now statement.Time) {
 	})
 }
 
-// Rewind corrects spans that were added while clocks were ahead. Requests from before now stay covered, and later ones
-// no longer are.
+// Rewind repairs f after clocks were wrongly set ahead. Its bounds may then lie in the future, which would block new
+// requests. Afterwards, only requests created before now are still refused.
 func (f *Forgotten) Rewind(now statement.Time) {
 	if expired := f.Expired; expired.Until > now {
 		f.Expired = broker.RequestSpan{}
@@ -97,8 +103,8 @@ func (s *AgentDir) loadForgotten(newest statement.Time) Forgotten {
 	return f
 }
 
-// DropRequests deletes the grant proofs and then the tombstones of requests that Forgotten covers. In this order, a
-// crash never leaves a grant proof without its tombstone.
+// DropRequests deletes the files of ended requests, which must already have been added to Forgotten. It deletes the
+// grant proofs before the tombstones, so that a crash cannot leave a proof without the file that marks it as ended.
 func (s *AgentDir) DropRequests(requests []statement.Hash) {
 	for _, request := range requests {
 		s.keepUnsynced(dossierPath(broker.StemOf(request)), change{isRemoved: true})
@@ -109,8 +115,8 @@ func (s *AgentDir) DropRequests(requests []statement.Hash) {
 	}
 }
 
-// isTombstoneNeeded reports whether path is a tombstone that cannot be deleted yet, because its grant proof is still on
-// disk or Forgotten is not saved.
+// isTombstoneNeeded reports whether path is a tombstone that must stay on disk for now. It may go only once its grant
+// proof is deleted from disk and ForgottenFile is saved. Otherwise the ended grant could come back after a reboot.
 func (s *AgentDir) isTombstoneNeeded(path string) bool {
 	request, err := statement.ParseHash(strings.TrimSuffix(filepath.Base(path), ".json"))
 	return filepath.Dir(path) == TombstoneDir && err == nil &&

@@ -9,12 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host that has seen two signed revisions with one number cannot tell which is the real one: a thief with former
-// stewards' keys may have signed either. So it stops granting. No later revision lifts the stop, because the thief could
-// sign that too. Only root does, by naming the branch to keep.
+// A fork is two different signed policy revisions with the same number. The host cannot tell which is genuine, because
+// an attacker with the keys of former stewards could have signed either. So it stops granting access. A later revision
+// does not help, because the attacker could sign that too. Only root on the host can resolve the fork, by choosing the
+// branch to keep.
 
-// ForkHint tells root how to resolve a fork. It offers no hash to paste, because this host's own branch may be the
-// thief's.
+// ForkHint tells root how to resolve a policy fork. It deliberately does not fill in this host's own hash, because the
+// host may be on the attacker's branch.
 const ForkHint = "pim-hostd resolve-fork HASH, with the hash of the current revision from a steward's pim-ssh policy log"
 
 // PutFork writes the evidence of a fork.
@@ -36,7 +37,8 @@ func (s *AgentDir) CheckForks(chain policy.Chain) error {
 		if err != nil || s.IsConfirmed(chain, other.Revision) {
 			continue
 		}
-		// Later revisions are left out, so that they cannot change the verdict.
+		// Check the evidence against the policy only up to the forked revision, so that no later revision can make the
+		// fork go away.
 		if _, err := chain.Until(other.Revision).AdvanceOnHost(proof); errors.Is(err, policy.ErrFork) {
 			forks = append(forks, err)
 		}
@@ -68,7 +70,7 @@ func (s *AgentDir) KeepBranch(hash statement.Hash) (uint64, error) {
 			host.Name, chain.Ref().Revision)
 	}
 
-	if !s.IsConfirmed(chain, kept.Revision) { // an older hash must not undo an earlier choice
+	if !s.IsConfirmed(chain, kept.Revision) { // If root has already confirmed this revision or a later one, keep that confirmation.
 		if err := s.PutJSON(kept, keptBranchFile); err != nil {
 			return 0, err
 		}
@@ -80,7 +82,8 @@ func (s *AgentDir) KeepBranch(hash statement.Hash) (uint64, error) {
 	return kept.Revision, s.moveForksAside(kept.Revision)
 }
 
-// moveForksAside keeps the evidence of resolved forks where an older release does not find it after a downgrade.
+// moveForksAside moves the evidence of resolved forks to the aside directory. After a downgrade, an older release would
+// otherwise find it and treat the forks as unresolved.
 func (s *AgentDir) moveForksAside(until uint64) error {
 	names, err := s.List(forkDir)
 	for _, name := range names {

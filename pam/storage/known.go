@@ -11,13 +11,14 @@ import (
 // and the files that a running agent reads repeatedly.
 type known struct {
 	mu      sync.Mutex
-	changes uint64 // counts writes, so that a read that began before a write is not cached
+	changes uint64 // counts writes; if it changes during a read, the result may be stale and is not cached
 	files   map[string]*change
 	size    int // bytes cached for files in subdirectories
 	dirs    map[string]map[string]bool
 }
 
-// maxKnown is how many bytes of reports are cached. If more were queued when the disk hung, sending waits for the disk.
+// maxKnown is how many bytes of queued reports are cached, so that they can be sent while the disk hangs. Reports that
+// did not fit must wait until the disk recovers.
 const maxKnown = 1 << 20
 
 func (k *known) version() uint64 {

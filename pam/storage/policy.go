@@ -19,8 +19,8 @@ func (s *AgentDir) PutPolicy(chain policy.Chain) error {
 	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
 }
 
-// putRevision writes the per-revision file that releases before 0.5.0 read. It skips this for a long history, which
-// those releases must fetch from the brokers again.
+// putRevision writes a revision to its own file, in case the host is downgraded to a release before 0.5.0. It skips
+// this if the policy history is long. The older release then has to fetch the revisions from the brokers.
 func (s *AgentDir) putRevision(chain policy.Chain, revision uint64) error {
 	if chain.IsLong() {
 		return nil
@@ -32,8 +32,9 @@ func (s *AgentDir) putRevision(chain policy.Chain, revision uint64) error {
 // nothing until a broker answers.
 var HistoryFiles = []string{historyDir + "/verified", historyDir + "/verified.copy"}
 
-// enrolledHistory holds a long policy history up to the token's revision. It is separate from HistoryFiles, which only
-// the agent writes, because a pool's token is renewed while the agent runs.
+// enrolledHistory holds the policy history up to the enrolment token's revision, if that is too long for the enrolment
+// file. Enrolment cannot use HistoryFiles for this. Only the agent may write those, and another process renews a pool's
+// token while the agent runs.
 const enrolledHistory = historyDir + "/enrolled"
 
 func (s *AgentDir) putHistory(chain policy.Chain) error {
@@ -102,7 +103,8 @@ func (s *AgentDir) Policy() (policy.Chain, broker.Host, error) {
 		next := PolicyName(chain.Ref().Revision + 1)
 		proof, err := s.ReadProof(PolicyDir, next)
 		if errors.Is(err, fs.ErrNotExist) {
-			host, _ := enrolment.HostUnder(chain) // a host that is no longer in its pool continues to enforce
+			// The error only says that the host has left its pool. It must keep enforcing then, with its last labels.
+			host, _ := enrolment.HostUnder(chain)
 			return chain, host, nil
 		}
 		if err == nil {

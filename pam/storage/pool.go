@@ -8,9 +8,11 @@ import (
 	"pim-ssh/broker/poolenrol"
 )
 
-// HostUnder returns this host with its labels under a policy. If the host's pool, or its name in that pool, has left
-// the policy, it also returns an error. The host then keeps its last labels, because without them its accounts would no
-// longer need a grant.
+// HostUnder returns this host with the labels that the given policy assigns to it.
+//
+// If the policy no longer has the host's pool, or the pool no longer allows its name, it returns the host's last labels
+// together with an error. Without labels, roles would stop selecting the host, and its accounts would no longer require
+// a grant.
 func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside error) {
 	host = e.Host
 	if e.TokenBody.Pool == "" {

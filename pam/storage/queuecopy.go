@@ -12,8 +12,9 @@ import (
 // queuePrefix starts the file name of a QueueCopy. An increasing number follows it.
 const queuePrefix = "queued-"
 
-// QueueCopy is a file in /run with reports that are not signed yet, for the next agent. pam/report chooses its content.
-// An empty file means that reports could not be copied. No method touches the disk, and none is safe for concurrent use.
+// QueueCopy is a backup file in /run for reports that are still only in memory, so that they survive if the agent is
+// killed. pam/report defines the format. An empty file means that the backup failed, so reports may be lost. The
+// methods use only /run, never the disk, and are not safe for concurrent use.
 type QueueCopy struct {
 	path        string // empty if copying to /run is disabled
 	isAbandoned bool
@@ -29,7 +30,8 @@ func (s *AgentDir) NewQueueCopy() *QueueCopy {
 
 // QueueCopies returns the copies that earlier agents left, oldest first. Call it before NewQueueCopy.
 func (s *AgentDir) QueueCopies() (copies []*QueueCopy) {
-	entries, _ := os.ReadDir(s.unsaved.copyDir) // on error, TakeOver has already noted that reports may be lost
+	// Ignore the error. TakeOver has read the same directory, and treats a failure as a possible loss of reports.
+	entries, _ := os.ReadDir(s.unsaved.copyDir)
 	for _, e := range entries {
 		digits, isQueue := strings.CutPrefix(e.Name(), queuePrefix)
 		if number, err := strconv.ParseUint(digits, 10, 63); isQueue && err == nil {
@@ -72,7 +74,8 @@ func (q *QueueCopy) Append(data []byte) {
 
 // Abandon empties the copy and keeps it empty.
 func (q *QueueCopy) Abandon() {
-	if q.path != "" && !q.isAbandoned && os.Truncate(q.path, 0) != nil { // truncating needs no file descriptor
+	// Try Truncate first, because it works even if we are out of file descriptors. Otherwise create an empty file.
+	if q.path != "" && !q.isAbandoned && os.Truncate(q.path, 0) != nil {
 		setFlag(q.path, true)
 	}
 	q.isAbandoned = true

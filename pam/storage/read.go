@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// Reads see the unsaved changes first, and then the disk, which other programs write too. While the disk hangs, they see
-// what it was last known to hold.
+// A read first checks the unsaved changes in memory. Otherwise it goes to the disk, because other programs write there
+// too. Only while the disk hangs does it use the cache in known.go.
 
 // LimitReads makes reads give up on a disk that hangs. Until then they wait, because an agent that is starting has nothing
 // to fall back on, and a disk may be slow during a boot.
@@ -123,7 +123,8 @@ func (s *AgentDir) listDisk(dir string) (names []string, err error) {
 
 	for _, e := range entries {
 		if atomicfile.IsTemporary(e.Name()) {
-			// Going through s.write waits for any write that still uses the file. On a read-only disk, the file stays.
+			// Remove a leftover temporary file. s.write first waits for any write in progress, which may still need the
+			// file. The removal fails on a read-only disk, and that is harmless.
 			_ = s.write(func() error { return os.Remove(s.Path(dir, e.Name())) })
 		} else {
 			names = append(names, e.Name())

@@ -38,8 +38,9 @@ var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFi
 	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, reportingFile, SumsFile, ContactFile,
 	SudoBackupFile, HostKeysFile, StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
-// filesReplacedBy returns the files to delete for a new enrolment. Within one deployment, the policy and a newer epoch
-// are kept, so that an old token cannot give back access that a later revision or restore removed.
+// filesReplacedBy returns the files to delete for a new enrolment. If the host stays in the same deployment, it keeps
+// its policy, and its record of any broker restore that is newer than the token. Otherwise an old token could bring
+// back access that a later revision or restore removed.
 func (s *AgentDir) filesReplacedBy(e Enrolment) []string {
 	if !s.holdsSameChain(e.Chain) {
 		return append([]string{NewestPolicyFile, EpochFile, PolicyDir, historyDir}, hostFiles...)
@@ -70,10 +71,12 @@ func (s *AgentDir) holdsSameChain(chain policy.Chain) (same bool) {
 	return same
 }
 
-// removeHostFiles removes the files of an earlier enrolment. The enrolment and removal files go last, so that an
-// interrupted call can be repeated. Queued reports cannot be sent under another identity, so they move to a directory
-// unsent-TIME, and the new enrolment's numbers begin with a gap. That step is skipped if the brokers never accepted the
-// host, since it then had no grants to report on.
+// removeHostFiles removes the files of an earlier enrolment. EnrolmentFile and RemovalFile go last, so that an
+// interrupted call can be repeated.
+//
+// Queued reports cannot be sent under the new identity. They are moved to a directory named unsent-TIME, and the new
+// enrolment skips some report numbers to show that they are missing. This is not done if the brokers never accepted the
+// old enrolment, because the host then had no grants to report on.
 func (s *AgentDir) removeHostFiles(names []string) error {
 	if err := s.forgetReportedBreakglass(); err != nil {
 		return err
@@ -137,8 +140,9 @@ func (s *AgentDir) MayEnrolAgain() bool {
 	return s.Has(EnrolmentFile) && (s.Has(RemovalFile) || s.Has(UnknownHostFile))
 }
 
-// forgetReportedBreakglass makes a host that the brokers do not know report all its break-glass and console sessions
-// again. The brokers have none of them, and the queued reports are signed with the old identity.
+// forgetReportedBreakglass forgets which break-glass and console sessions were reported, so that the new enrolment
+// reports them all again. It does so only if the brokers do not know the old host. They then have none of those
+// reports, and would refuse the queued ones, which are signed with the old identity.
 func (s *AgentDir) forgetReportedBreakglass() error {
 	if !s.Has(UnknownHostFile) {
 		return nil

@@ -13,8 +13,8 @@ import (
 const (
 	reserveFile = "room-for-ends"
 	reserveSize = 512 << 10
-	// reserveStep is how much of the reserve is freed for one write. It exceeds the file's size, because whatever is
-	// filling the disk takes some of it too.
+	// reserveStep is how much reserved space is freed for one write. It is more than the write needs, because whatever
+	// is filling the disk may grab some of it first.
 	reserveStep = 16 << 10
 	// MinReserve is the smallest reserve that is worth making.
 	MinReserve = 64 << 10

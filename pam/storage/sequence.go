@@ -12,18 +12,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host numbers its reports, and a number that brokers never see tells them that a report is lost. An agent whose disk
-// may be out of date (see copies.go) skips every number that its predecessor may have used.
+// A host numbers its reports consecutively, so that brokers can detect a lost report by the missing number. If the
+// number on disk may be out of date (see copies.go), a new agent skips far enough ahead to pass every number that the
+// previous agent could have used.
 
 // UnknownNumbers is how many report sequence numbers a host skips when it does not know which it has used.
 const UnknownNumbers = statement.UnknownReports
 
-// unusedFile exists beside the copies in /run while some sequence numbers are reserved but not used. It holds the last
-// used and the last reserved number, so that a restarted agent can use the numbers in between.
+// unusedFile, in /run, holds the last used and the last reserved report sequence number. Numbers are reserved on disk
+// in blocks, and this file lets a restarted agent use the rest of a block instead of leaving a gap. It exists only
+// while a block is partly unused.
 const unusedFile = "unused"
 
-// BeginReports calls TakeOver, marks the disk as in use, and leaves a gap in the numbers if any report may be lost. Only
-// the agent calls it, before it makes a report.
+// BeginReports prepares the state directory for reports. Only the agent calls it, before its first report.
+//
+// It calls TakeOver. If the previous agent may have lost reports, it skips sequence numbers so that brokers see the
+// loss. It then creates reportingFile, by which the next agent can detect an unclean stop.
 func (s *AgentDir) BeginReports(runDir string) error {
 	if err := s.TakeOver(runDir); err != nil {
 		return err
@@ -90,12 +94,14 @@ func dropOtherCopies(runDir, own string) (lost uint64) {
 				lost++
 			}
 		}
-		_ = os.RemoveAll(dir) // if this fails, the next agent only leaves a needless gap in the report numbers
+		// If this fails, the next agent counts these lost reports again, and leaves a second gap in the report numbers.
+		_ = os.RemoveAll(dir)
 	}
 	return lost
 }
 
-// EndReports tells the next agent that nothing is lost, if everything is on disk. No change may follow it.
+// EndReports records a clean stop, which tells the next agent that no reports were lost. It does so only if all changes
+// are on disk. Do not write to the state directory afterwards.
 func (s *AgentDir) EndReports() {
 	s.Retry()
 	others := s.unsaved.below("")
@@ -109,8 +115,10 @@ func (s *AgentDir) EndReports() {
 	}
 }
 
-// NextSequence returns the number of the next report. It saves the number first, so that a power cut can lose a number but
-// never use one twice. It reserves as many numbers at a time as reports are about to be written. NoteUsed must follow.
+// NextSequence returns the sequence number for the next report. Call NoteUsed after writing the report.
+//
+// The number is reserved on disk first, so a power cut can skip a number but never reuse one. The argument is how many
+// reports are about to be written, so that one disk write reserves numbers for all of them.
 func (s *AgentDir) NextSequence(reports int) uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
@@ -122,8 +130,9 @@ func (s *AgentDir) NextSequence(reports int) uint64 {
 	return s.usedNumber
 }
 
-// NoteUsed notes in /run that the number from NextSequence is used, in case the agent restarts. Until it is called, the
-// report's file is the only evidence of that, and must not be removed.
+// NoteUsed records in /run that the number from NextSequence has been used, so that a restarted agent does not use it
+// again. Do not remove the report's file before this call, because until then only that file shows that the number is
+// taken.
 func (s *AgentDir) NoteUsed() {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
@@ -174,15 +183,17 @@ func (s *AgentDir) lastUsed() uint64 {
 	return s.usedNumber
 }
 
-// reserveUpTo saves the highest number that may be used. On a full disk it occasionally uses the reserved space, so
-// that the saved number is never as much as UnknownNumbers behind.
+// reserveUpTo saves the highest report sequence number that may be used.
+//
+// On a full disk, the saved number falls behind. It must never lag by UnknownNumbers, which is how far an agent skips
+// after a reboot. So once every UnknownNumbers/2 numbers, the write may use the reserved disk space.
 func (s *AgentDir) reserveUpTo(number uint64) {
 	const step = UnknownNumbers / 2
 	s.keep(sequenceFile, change{data: fmt.Appendln(nil, number), mayUseReserve: number/step != s.reservedNumber/step})
 	s.reservedNumber = number
 }
 
-// highestWaiting returns the highest number in the name of a report's file.
+// highestWaiting returns the highest sequence number among the queued reports, going by their file names.
 func (s *AgentDir) highestWaiting() (highest uint64) {
 	names, _ := s.List(ReportDir) // pam/report gets the same error
 	for _, name := range names {

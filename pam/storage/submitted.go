@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// submittedDir holds the newest reports of break-glass and console sessions that brokers have accepted. They show
-	// what need not be reported again, and what a restore has lost.
+	// submittedDir holds the newest reports of break-glass and console sessions that brokers have accepted. The agent
+	// uses them to avoid reporting a session twice, and to resend reports that brokers lose when they are restored from
+	// a backup.
 	submittedDir = "recorded"
 	// maxSubmitted is how many reports are kept. A session has two: its start and its end.
 	maxSubmitted = 256

@@ -14,12 +14,13 @@ import (
 type Tombstone struct {
 	How EndedHow       `json:"how"`
 	At  statement.Time `json:"at"`
-	// Span decides when the tombstone expires. Files written by 0.2.0 have none, and get the widest possible span on
-	// loading.
+	// Span says until when the request could give access, and so how long the tombstone is needed. Files written by
+	// 0.2.0 lack it; addSpans fills it in on loading.
 	Span broker.RequestSpan `json:"span,omitzero"`
 }
 
-// EndedHow is how a grant ended: one of the ways that brokers know, or "lapse", the stored name for expiry.
+// EndedHow says how a grant ended. It is either a broker.EndedHow value, such as a revocation, or "lapse" if the grant
+// expired.
 type EndedHow string
 
 // The ways in which the host itself ends a grant.
@@ -98,8 +99,9 @@ func (s *AgentDir) readTombstone(name string) Tombstone {
 	return t
 }
 
-// addTombstones writes a tombstone for every grant proof that is marked as ended, because a broker could send the proof
-// again without that mark. On a host that was removed, it ends every grant.
+// addTombstones writes a tombstone for every saved grant proof whose Ended field is set. That field alone is not
+// enough, because a broker could send the proof again without it. If the host was removed, every grant gets a
+// tombstone.
 func (s *AgentDir) addTombstones(c Contents) error {
 	for _, d := range c.Dossiers {
 		request := d.Request.Hash()

@@ -40,8 +40,8 @@ type change struct {
 	mayUseReserve bool // the write may use the reserved disk space, even if it does not remove access
 }
 
-// removesAccess reports whether a file takes access away. Such files may use the reserved disk space, and are saved
-// first.
+// removesAccess reports whether a state file restricts access, as the marker of a revoked grant does. Losing such a
+// file could bring access back, so it is saved first and may use the reserved disk space.
 func removesAccess(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return slices.Contains([]string{TombstoneDir, forkDir, NewestPolicyFile, EpochFile, RemovalFile, ForgottenFile}, first)
@@ -69,7 +69,9 @@ func (s *AgentDir) keepUnsynced(path string, c change) {
 func (s *AgentDir) Rename(dir, from, to string) error {
 	from = filepath.Join(dir, from)
 	to = filepath.Join(dir, to)
-	data, err := s.Read(from) // read first, because a move that times out may still happen
+	// Read the content now, for the fallback below. A move that times out may still complete, and the file would then
+	// be gone.
+	data, err := s.Read(from)
 	if err == nil && s.move(from, to) != nil {
 		s.keep(to, change{data: data})
 		s.Discard(from)
@@ -94,7 +96,7 @@ func (s *AgentDir) move(from, to string) error {
 	})
 }
 
-// Sync returns when the names of the files that Keep has written into a directory are on disk.
+// Sync calls fsync on a directory, so that the files that Keep wrote there survive a power cut.
 func (s *AgentDir) Sync(dir string) {
 	err := s.write(func() error { return atomicfile.SyncDir(s.Path(dir)) })
 	if err != nil && !errors.Is(err, ErrHung) && !s.HasUnsaved() {
@@ -133,8 +135,8 @@ func (s *AgentDir) stage(path string, c change) {
 	u := &s.unsaved
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	// Forget a file that was both created and removed while the disk hung. Otherwise memory would grow with every
-	// report.
+	// If a file is created and removed again while the disk hangs, it never reached the disk, so there is no removal to
+	// remember. Otherwise every sent report would leave an entry in memory.
 	if c.isRemoved && s.writes.isOverdue() && u.changes[path] != nil && u.busyPath != path && s.known.isAbsent(path) {
 		delete(u.changes, path)
 		u.dropCopy(path)
@@ -167,7 +169,9 @@ func (s *AgentDir) save(path string, syncsDir bool) error {
 		err = s.writeFile(path, c.data, syncsDir)
 	}
 	if errors.Is(err, errUnsaved) {
-		return nil // this change is waiting for another failed change, whose error is reported instead
+		// This change must wait until another file is saved (see isTombstoneNeeded). That file's error is the one to
+		// report.
+		return nil
 	}
 
 	u.mu.Lock()
@@ -225,10 +229,11 @@ func (s *AgentDir) writeFile(path string, data []byte, syncsDir bool) error {
 	return err
 }
 
-// ErrNewEnrolment is the Failure of an agent that still runs after pim-hostd enrol.
+// ErrNewEnrolment means that the host was enrolled again while this agent was running. AgentDir.Failure returns it.
 var ErrNewEnrolment = errors.New("the state directory belongs to a new enrolment, which the running agent does not use")
 
-// checkSameEnrolment keeps a running agent from writing its files after the host was enrolled again.
+// checkSameEnrolment returns ErrNewEnrolment if the host's identity on disk has changed since the agent started. This
+// keeps the old agent from writing into the new enrolment's state.
 func (s *AgentDir) checkSameEnrolment() error {
 	if s.unsaved.copyDir == "" {
 		return nil

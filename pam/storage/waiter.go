@@ -12,9 +12,10 @@ var ErrHung = errors.New("the disk is not responding")
 // defaultPatience is how long a caller waits for the disk. It uses the real clock, because it measures a real disk.
 const defaultPatience = time.Second
 
-// Waiter limits how long callers wait for a disk. A system call cannot be cancelled, so one that takes too long continues
-// in the background. No further call starts until it has returned: a hung disk costs one wait, and few threads.
-// The zero value is ready for use.
+// Waiter limits how long callers wait for a disk. The zero value is ready for use.
+//
+// A system call cannot be cancelled, so one that takes too long continues in the background. Until it returns, new
+// calls fail at once with ErrHung. A hung disk therefore causes only one delay, and blocked threads do not pile up.
 type Waiter struct {
 	Patience time.Duration // 0 means one second
 

@@ -10,9 +10,11 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Run is what sudo's command line asks for. The caller cannot change the command line of a setuid program.
+// Run is a parsed sudo command line. sudo is setuid, so the user cannot alter its command line in /proc after starting
+// it.
 type Run struct {
-	// As is the target account. It is a guess until open_session, because sudoers may set another runas_default.
+	// As is the target account. Without -u we assume root, but sudoers may set another runas_default. The real account
+	// is known only in PAM's open_session.
 	As    statement.Account
 	Words []string // the command and its arguments; nil if sudo chooses the program, as for -i and -s
 }

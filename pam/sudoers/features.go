@@ -30,8 +30,10 @@ func (t Tools) UnknownSettings(ctx context.Context, settings []string) ([]string
 	return unknown, nil
 }
 
-// CheckPatterns returns an error unless this sudo matches each pattern as classic sudo does. A basic sudo supports at
-// most a trailing *. If it accepts wildcards in other places, it treats all of them as literal characters.
+// CheckPatterns returns an error unless this sudo matches each wildcard pattern as classic sudo does.
+//
+// sudo-rs (t.Basic) supports at most a trailing *. A version that accepts a * in the middle of an argument supports no
+// wildcards at all, and treats every * as a literal character.
 func (t Tools) CheckPatterns(ctx context.Context, patterns []policy.Pattern) error {
 	if !t.Basic || len(patterns) == 0 {
 		return nil

@@ -27,10 +27,11 @@ type Tools struct {
 	// to consume. Probe clears it if this sudo cannot do that, an administrator has configured an I/O log, or Recorder
 	// is missing.
 	TerminalLog, Recorder string
-	LogsPipes             bool // set by Probe if this sudo cannot leave pipes out of the terminal log
+	LogsPipes             bool // set by Probe if this sudo cannot log terminal output without also logging output to pipes
 
-	// Basic is set by Probe for a sudo like sudo-rs. Its rules have no NOTAFTER, cvtsudoers is not its parser, and no
-	// setting makes it ask PAM for sudoedit.
+	// Basic is set by Probe for a sudo with fewer features, such as sudo-rs. Such a sudo does not support expiry times
+	// (NOTAFTER) in rules. It has its own parser, so cvtsudoers cannot show how it reads a file. And it cannot be made
+	// to ask PAM for sudoedit.
 	Basic bool
 }
 
@@ -80,9 +81,11 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 	return t, nil
 }
 
-// ofSudo returns the build of a tool, such as visudo, that matches the installed sudo. If t.Sudo is a symlink, it picks
-// the tool with the same extension as the link's target (as for sudo.ws), or else the tool in the target's directory.
-// Whoever switched sudo's link may not have switched the tool's link.
+// ofSudo returns the path of a tool, such as visudo, that belongs to the sudo in use. A host can have several
+// implementations, and sudo's symlink may have been switched without switching the tool's.
+//
+// If sudo links to a name with an extension, such as sudo.ws, the result is visudo.ws. Otherwise it is the visudo in
+// the directory that the link points to.
 func (t Tools) ofSudo(tool string) string {
 	target, err := filepath.EvalSymlinks(t.Sudo)
 	if err != nil || t.Sudo == "" || target == t.Sudo {
@@ -127,9 +130,9 @@ func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (boo
 	return err == nil && unread == nil && !slices.ContainsFunc(all.Defaults, fits), nil
 }
 
-// CheckNames returns an error if a basic sudo would truncate any of the names. Within quotes, sudo-rs stops at a
-// character that it does not know, and so reads "o'brien" as the account o. Without quotes it rejects the character,
-// which is what CheckNames tests.
+// CheckNames returns an error if sudo-rs would misread any of the account names. In a quoted name, it silently stops at
+// a character that it does not know, and so reads "o'brien" as the account o. In an unquoted name, the same character
+// is a syntax error. So CheckNames passes each name to visudo without quotes.
 func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error {
 	for _, name := range names {
 		if !t.Basic || name.IsPlain() {

@@ -51,13 +51,13 @@ func RulesOf(g broker.Grant) []Rule {
 	return rules
 }
 
-// render formats the rules for sudo. A rule has an end (NOTAFTER) and no beginning. Only typed values are written:
-// each was parsed by a grammar without the special characters of sudoers, and is parsed again here, because sudo
-// obeys this text as root.
+// render formats the rules as a sudoers file. Each rule has an expiry time (NOTAFTER) but no start time. sudo obeys
+// this text as root, so every value is validated again here, by parsers that keep out the special characters of
+// sudoers.
 //
-// A basic sudo has no NOTAFTER, so expiry relies on the timers removing the file and on PAM refusing. Its ALL excludes
-// sudoedit, for which it may skip PAM: the editor would run outside the grant's unit, and could save its file after the
-// window.
+// sudo-rs (t.Basic) has no NOTAFTER. There, access ends because timers remove the file and PAM refuses. We also exclude
+// sudoedit from ALL there, because sudo-rs may skip PAM for it. The editor would then run outside the grant's unit, and
+// could save its file after the grant has ended.
 func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "# pim-ssh grant %s; written by pim-hostd, removed when its window ends\n", stem.Grant())
@@ -95,8 +95,8 @@ func (r Rule) check() error {
 	return nil
 }
 
-// readBack converts the JSON of cvtsudoers back to rules. It refuses everything that our rules and our lines about
-// logs do not contain, unknown members included.
+// readBack converts the JSON of cvtsudoers back to rules. It accepts only what we write ourselves, which is a grant's
+// rules and the Defaults lines for logging. Anything else is an error, even an unknown JSON field.
 func readBack(data []byte, log string, terminal []Item) ([]Rule, error) {
 	var file File
 	if err := statement.DecodeStrict(data, &file); err != nil {
@@ -128,7 +128,8 @@ func readBack(data []byte, log string, terminal []Item) ([]Rule, error) {
 	return rules, nil
 }
 
-// rule converts a spec to a rule. The spec must have one account and one command, and apply to all hosts.
+// rule converts a parsed sudoers line back to the Rule that it was written from. It fails unless the line has one
+// account and one command, and applies to all hosts.
 func (s Spec) rule() (r Rule, err error) {
 	account, errAccount := single(s.Users, "username")
 	host, errHost := single(s.Hosts, "hostname")
@@ -174,8 +175,9 @@ func single(items []Item, kind string) (string, error) {
 	return "", fmt.Errorf("got %v, expected one %s", items, kind)
 }
 
-// notAfterOf returns a command's NOTAFTER. It rejects any option other than those of our rules: NOTAFTER, NOPASSWD, and
-// the setenv that sudo itself adds for ALL.
+// notAfterOf returns the expiry time (NOTAFTER) from a parsed command's options. It fails on any option that we did not
+// write, which is anything but NOTAFTER and NOPASSWD. If the command is ALL, it also accepts setenv, which sudo adds by
+// itself.
 func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 	set := Item{}
 	for _, option := range options {
@@ -204,8 +206,8 @@ func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 	return notAfter, nil
 }
 
-// verify has sudo's own parsers read the text, and compares the result with the intended rules. A basic sudo cannot
-// print what it parsed, so there verify checks only that the text and the account names are accepted.
+// verify has sudo's own parsers read the text, and compares the result with the intended rules. sudo-rs (t.Basic)
+// cannot print what it parsed. For it, verify checks only that visudo accepts the text and the account names.
 func (t Tools) verify(ctx context.Context, text []byte, want []Rule, terminal []Item) error {
 	if err := t.check(ctx, string(text)); err != nil {
 		return err

@@ -95,7 +95,8 @@ func (c *codes) checkLimits(uid uint32) error {
 	return nil
 }
 
-// reportRequest reports a request for a command at once: somebody is about to type its code.
+// reportRequest tells the brokers about a requested command and its confirmation code. The report is sent without
+// delay, because the user is about to type that code.
 func (c *codes) reportRequest(r request, code statement.AskCode) {
 	asked := r.CommandRequest
 	asked.Code = code

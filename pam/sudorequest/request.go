@@ -55,16 +55,17 @@ type request struct {
 	statement.CommandRequest
 }
 
-// Length limits for the command and the reason. Both must fit into the reason of the request to the brokers, which
-// approvers read.
+// Length limits for the command and the user's reason. Both end up in the reason field of the access request that
+// approvers read, and must fit there together.
 const (
 	maxAskedCommand = 600
 	maxAskedWhy     = 300
 )
 
-// answer allows a command, refuses it with a reason, or returns a confirmation code. A caller that already has a code
-// and is waiting for its grant gets an empty answer. The kernel identifies the caller, and the verified policy decides
-// what they may request.
+// answer handles one query from pim-ssh sudo. It allows the command, refuses it with a reason, or returns a
+// confirmation code. An empty answer tells a caller that already has a code to keep waiting for the grant.
+//
+// The caller's identity comes from the kernel, and the verified policy decides what they may request.
 func (s *Server) answer(q *wire.Ask, p *system.Peer) wire.Answer {
 	refuse := func(why error, hint string) wire.Answer { return wire.Answer{Text: agent.RefusalText(why, hint)} }
 	if p.EffectiveUID != p.RealUID {
@@ -220,8 +221,8 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool) {
 	doc := s.Chain.Current()
 	person := ownerOf(doc, r.account)
-	// Only an ID token shows the groups of a directory user, so assume that they are eligible. If they are not, their
-	// request is refused later.
+	// An account that the policy does not list may belong to an SSO user. We cannot see such a user's groups without an
+	// ID token, so assume that they are eligible. If they are not, their request is refused later.
 	mayBeInDirectory := person == "" && !doc.AccountIsTaken(r.account) && !(system.Account{UID: r.uid}).IsSystem()
 
 	best := notCovered

@@ -14,9 +14,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Any account may connect to the socket of pim-ssh sudo. So the server handles few connections at a time, keeps each
-// slot occupied briefly after answering, and gives one account at most two slots. A flood then costs the agent little,
-// delays neither sudo nor sshd, and delays other users by a fraction of a second.
+// Any account may connect to the socket of pim-ssh sudo, so these limits protect the agent from a flood. They cap the
+// concurrent connections, in total and per account. Each connection still counts for requestPause after its answer,
+// which caps the rate too. A flood then delays neither sudo nor sshd, and delays other users of this socket by a
+// fraction of a second.
 const (
 	maxRequests       = 16
 	maxRequestsPerUID = 2

@@ -252,7 +252,8 @@ func (c Cgroup) Kill(ctx context.Context) error {
 	}
 }
 
-// setFreeze freezes or thaws the cgroup, unless it is gone or in v1. SIGKILL reaches a frozen process.
+// setFreeze freezes ("1") or thaws ("0") the cgroup's processes. SIGKILL still kills a frozen process. Errors are
+// ignored, because the cgroup may be gone, and cgroup v1 has no cgroup.freeze file.
 func (c Cgroup) setFreeze(state string) {
 	for _, dir := range c.Dirs {
 		_ = os.WriteFile(filepath.Join(dir, "cgroup.freeze"), []byte(state), 0)
@@ -263,8 +264,9 @@ func (c Cgroup) setFreeze(state string) {
 // whole cgroup more often.
 const maxPidfds = 256
 
-// Signal sends signals to those of pids that are in the cgroup. It opens their pidfds before it lists the cgroup, so
-// that no signal reaches a process that reuses a pid.
+// Signal sends signals to each of the given processes that is still in the cgroup. It first opens a pidfd for the
+// process, and only then checks the cgroup. So if a pid has been reused by an unrelated process, that process gets no
+// signal.
 func (c Cgroup) Signal(pids []int, signals ...unix.Signal) {
 	for chunk := range slices.Chunk(pids, maxPidfds) {
 		pidfds := map[int]int{}
@@ -276,7 +278,7 @@ func (c Cgroup) Signal(pids []int, signals ...unix.Signal) {
 			}
 		}
 
-		live, _ := c.PIDs() // without the list no process gets a signal
+		live, _ := c.PIDs() // on error, a process that is missing from the list gets no signal
 		slices.Sort(live)
 		for pid, fd := range pidfds {
 			if _, there := slices.BinarySearch(live, pid); there {

@@ -24,8 +24,8 @@ var ErrNoAccount = errors.New("no such account on this host")
 // Getent is the path of getent(1), which asks the name service as sshd and sudo do.
 type Getent string
 
-// Account resolves a name to an account, and returns it under the canonical name of its uid. A directory may know one
-// account by many spellings, and sudo matches its rules against this one.
+// Account looks up an account by name, and then again by uid to get its canonical name. A directory service may accept
+// several spellings of one name, but sudo matches its rules against the canonical one.
 func (g Getent) Account(ctx context.Context, name statement.Account) (Account, error) {
 	found, err := g.passwd(ctx, []string{string(name)})
 	if err == nil && len(found) == 1 {
@@ -71,7 +71,9 @@ func (g Getent) passwd(ctx context.Context, keys []string) (Passwd, error) {
 	}
 
 	var found Passwd
-	for line := range strings.Lines(string(out)) { // parse each line alone, since two sources may give a name different uids
+	// Parse each line separately, because ParsePasswd drops duplicate names. Two sources, such as files and LDAP, may
+	// have the same name with different uids, and we need both.
+	for line := range strings.Lines(string(out)) {
 		found = append(found, ParsePasswd(line)...)
 	}
 	return found, nil

@@ -47,8 +47,8 @@ func (l SwitchLine) Index(name string) int {
 	return slices.IndexFunc(l.Sources, func(s Source) bool { return s.Name == name })
 }
 
-// WithLast returns the line with a source moved or added to its end. Hints are built with it, so that following one
-// never drops a directory service.
+// WithLast returns the line with the named source moved or added to its end. We use it to suggest a corrected
+// nsswitch.conf line that keeps all of the administrator's other sources, such as sss.
 func (l SwitchLine) WithLast(name string) SwitchLine {
 	others := slices.DeleteFunc(slices.Clone(l.Sources), func(s Source) bool { return s.Name == name })
 	return SwitchLine{l.Database, append(others, Source{Name: name})}

@@ -37,7 +37,7 @@ func SocketPeer(fd int) (*Peer, error) {
 	}
 
 	pidfd, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PEERPIDFD)
-	if err != nil { // Linux before 6.5
+	if err != nil { // Linux before 6.5 has no SO_PEERPIDFD
 		pidfd, err = unix.PidfdOpen(int(cred.Pid), 0)
 	}
 	if err != nil {

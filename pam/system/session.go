@@ -8,14 +8,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Session is one login or sudo run: the processes in the cgroup s-<N> below Stem's unit. It ends as soon as any of
-// Grants ends. Stem is the grant that ends first.
+// Session is one login or sudo run. It can depend on several grants, listed in Grants, and ends as soon as any of them
+// ends. Stem identifies the grant that will end first. The session's processes run in that grant's systemd unit, in the
+// cgroup s-<N>.
 type Session struct {
 	N      uint64        `json:"n"`
 	Stem   broker.Stem   `json:"stem"`
 	Grants []broker.Stem `json:"grants"`
-	// Process is the sshd or sudo that requested the session. Process.Start is 0 if the agent detects the exit by the
-	// closing of the process's connection.
+	// Process is the sshd or sudo that requested the session. If that process keeps its connection to the agent open,
+	// Process.Start is left at 0, because the agent notices the exit when the connection closes.
 	Process Process           `json:"process"`
 	Service string            `json:"service"`
 	Account statement.Account `json:"account,omitzero"` // the login account or sudo's target account; "" while the session is pending
@@ -29,14 +30,14 @@ type Session struct {
 	Record     policy.Record `json:"record,omitzero"`     // whether the session should be recorded
 	Unrecorded string        `json:"unrecorded,omitzero"` // why a session that should be recorded has no recorder; otherwise ""
 
-	// Connected means that the connection that started the session is still open and may report more. The session is
-	// not removed until it closes.
+	// Connected means that the PAM module still has the connection open on which it requested the session, and may send
+	// more on it. The session is not removed until that connection closes.
 	Connected bool `json:"-"`
 	Closed    bool `json:"-"` // PAM has closed the session, but background processes may still run
 }
 
-// AllowedBy returns the grant that allowed the login or sudo run, under which the session is reported and recorded. The
-// other elements of s.Grants gave the session's Unix groups, or the login in which sudo runs.
+// AllowedBy returns the grant that allowed the login or sudo run. Reports and recordings name this grant. A session can
+// depend on other grants too: those that gave it Unix groups and, for sudo, those of the surrounding login.
 func (s Session) AllowedBy() broker.Stem {
 	if len(s.Grants) == 0 {
 		return s.Stem
@@ -47,8 +48,8 @@ func (s Session) AllowedBy() broker.Stem {
 // Name is the name of the session in reports, and of its cgroup.
 func (s Session) Name() string { return "s-" + strconv.FormatUint(s.N, 10) }
 
-// IsPending reports that sudo asked in PAM's account phase and has not run a command yet. It may still list commands,
-// refuse, or exit, so a pending session is not reported.
+// IsPending reports whether this is a sudo that has passed PAM's account phase but has not started a command. It may
+// never start one, as with sudo -l or a refusal, so a pending session is not reported to the brokers.
 func (s Session) IsPending() bool { return s.Account == "" }
 
 // CgroupPath returns the path of the session's cgroup, starting with the unit's name.

@@ -32,7 +32,8 @@ func (r Runner) Run(ctx context.Context, tool string, args ...string) ([]byte, e
 
 	cmd := exec.CommandContext(ctx, tool, args...)
 	if r.Timeout > 0 {
-		// SIGTERM lets seek.sh thaw the processes that it froze.
+		// On timeout, send SIGTERM before SIGKILL, so that the tool can clean up. For example, seek.sh must thaw the
+		// processes that it froze.
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 		cmd.WaitDelay = time.Second // also limits the wait for a child that keeps the output pipe open
 	}

@@ -26,7 +26,7 @@ type asker struct {
 	// asked holds the reply channel of the one outstanding query. The channel stays there even if its caller gives up,
 	// so that a late reply is never mistaken for the reply to a later query.
 	asked chan chan []byte
-	gone  chan struct{} // closed when the agent has disconnected
+	gone  chan struct{} // closed when pim-hostd has closed conn, so no more replies can arrive
 }
 
 // newAsker returns an asker that reads the agent's replies until the connection ends, and then calls hungUp.
@@ -87,8 +87,8 @@ type identity struct {
 // Public returns the public key.
 func (i identity) Public() crypto.PublicKey { return i.public }
 
-// Sign always fails, because the agent cannot tell what a digest stands for and so signs none. crypto/tls uses
-// SignMessage instead.
+// Sign exists only to satisfy crypto.Signer, and always fails. The agent never signs a bare digest, because it could be
+// the digest of any message. crypto/tls calls SignMessage instead.
 func (identity) Sign(io.Reader, []byte, crypto.SignerOpts) ([]byte, error) {
 	return nil, errNoHandshake
 }

@@ -239,7 +239,7 @@ func carryKeyPipe(ctx context.Context, conn net.Conn, brokers *api.Client, issue
 	}
 	go func() { // this goroutine ends when Serve closes conn
 		defer pipe.Close()
-		_, _ = io.Copy(pipe, conn) // TLS detects a truncated connection
+		_, _ = io.Copy(pipe, conn) // ignore errors: the TLS connection inside the tunnel detects missing data
 	}()
 	_, _ = io.Copy(conn, pipe)
 	return nil

@@ -30,7 +30,8 @@ func revision(change string, edit func(*simulation, *policy.Document, *request))
 	}}
 }
 
-// adopt appends revision p to the deployment after, which users then sign under. It returns false if p is invalid.
+// adopt appends policy revision p to the given deployment, and makes users sign all further messages under that
+// revision. It returns false if p is invalid.
 func (s *simulation) adopt(after *generate.Deployment, p statement.Proof, what string) bool {
 	if after.Adopt(p) != nil {
 		return false
@@ -93,7 +94,8 @@ var shortenRole = revision("shorten the role's longest window", editRole(func(_ 
 	role.Default = 15 * minute
 }))
 
-// keyRemoval makes an action that removes the key of one of a request's signers, or else the role.
+// keyRemoval makes an action that removes the key of one of a request's signers from the policy. Sometimes, and always
+// if the policy does not list that signer, the action removes the requested role instead.
 func keyRemoval(whose string, signers func(*request) []generate.Actor) *action {
 	return revision("remove the key of "+whose+", or the role", func(s *simulation, doc *policy.Document, r *request) {
 		if r == nil {
@@ -124,7 +126,8 @@ var (
 	removeLastSigner = keyRemoval("the last signer", onlyLastSigner)
 )
 
-// tightenings each change one thing that a host has derived from the policy for a grant.
+// tightenings are policy revisions that affect an existing grant. Each changes one setting that the host has already
+// applied to the grant, such as the role's hosts or the holder's account.
 var tightenings = []*action{
 	revision("move the role to another host", editRole(func(_ *simulation, role *policy.Role) {
 		role.Hosts = policy.Selector{Names: []statement.HostName{otherHost}}
@@ -316,7 +319,8 @@ var restoreBrokers = &action{"operator: restores the brokers from a backup", fun
 	by := s.signer.Operator()
 	s.tell("%s restores the brokers from a backup", by.Person)
 	s.brokers.restores = append(s.brokers.restores, s.signRestore(by))
-	// A host also accepts a restore whose signer is no longer an operator.
+	// A revision may have changed who is an operator. The host accepts a restore even from a former operator, so it may
+	// now refuse grants that the model allows.
 	s.expect.mayRefuseAll = s.expect.mayRefuseAll || len(s.brokers.revisions) > 0
 	return true
 }}

@@ -23,7 +23,8 @@ var requiredOutcomes = []string{"login: allowed", "login: refused", "sudo: allow
 	"sudo: allowed from a shared account", "honest delivery: login works", "honest delivery: sudo works",
 	"session: continues under an extension", "host: follows a revision"}
 
-// attempt tries to use a grant, as its holder or as the brokers would.
+// attempt tries a login and a sudo run under a grant. Most tries are what the grant's holder would do, and some are
+// forgeries by the brokers.
 func (s *simulation) attempt(r *request) {
 	if r == nil || s.agent == nil || r.held.dossier.Request.Payload == nil {
 		return
@@ -114,7 +115,8 @@ func (s *simulation) trySudo(r *request, keepsRunning bool) (isAllowed bool, ref
 	return s.askForSudo(run, keepsRunning)
 }
 
-// askForSudo asks PAM's account phase, and its session phase if the first answer does not cover the run.
+// askForSudo asks the agent about a sudo run, as the PAM module does. It asks in PAM's account phase, and again in the
+// session phase unless the first answer already allowed the target account.
 func (s *simulation) askForSudo(run *session, keepsRunning bool) (isAllowed bool, refusal string) {
 	ask := s.agent.Ask
 	caller := run.use.Account
@@ -122,7 +124,7 @@ func (s *simulation) askForSudo(run *session, keepsRunning bool) (isAllowed bool
 		ask = s.agent.AskLate
 	}
 
-	uid, _ := lookupUID(statement.Account(caller)) // the agent refuses uid 0
+	uid, _ := lookupUID(statement.Account(caller)) // an unknown account gives uid 0, which the agent refuses
 	reply := ask(&wire.Account{Service: "sudo", User: caller, RUser: caller}, run.peer(uid))
 	if reply.Allow && slices.Contains(strings.Fields(reply.RunAs), run.use.As) {
 		reply.Begin(statement.Account(run.use.As))
@@ -276,7 +278,8 @@ func (s *simulation) checkAccess() {
 		if (r.hasWorked && s.chance(50)) || r.mayBeRefused || slices.ContainsFunc(e.signers(r), isSuspect) {
 			continue
 		}
-		if g, _ := e.grant(r); g.From == e.now().Wall { // the loop has not run since the window started
+		// Skip a grant whose window starts this second, because the agent's loop has not opened it yet.
+		if g, _ := e.grant(r); g.From == e.now().Wall {
 			continue
 		}
 

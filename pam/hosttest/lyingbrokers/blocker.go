@@ -10,7 +10,8 @@ var addBlocker = revision("add a blocker", func(_ *simulation, doc *policy.Docum
 	generate.AddBlocker(doc)
 })
 
-// blockAsBlocker may block stewards too, because lying brokers pass on anything that is signed with a stolen key.
+// blockAsBlocker makes a user with the blocker duty block a key that signed the request. The key may even be a
+// steward's, because lying brokers pass on anything that is signed with a stolen blocker's key.
 var blockAsBlocker = onRequest("blocker: blocks the key of a signer", func(s *simulation, r *request) bool {
 	signer := generate.Pick(s.rand, r.allSigners()...)
 	if !s.signer.Chain.Current().HoldsKeyOrPasskey(signer.Person, signer.Key.Public) {

@@ -65,7 +65,9 @@ func (s *simulation) send(f watch.Frame) {
 
 func (s *simulation) beat(at statement.Time) watch.Frame {
 	f := watch.Frame{Beat: at}
-	if len(s.brokers.restores) > 0 { // a host that has never seen a checkpoint needs none, and they are slow to verify
+	// Checkpoints are slow to verify, so send them only after a restore. A host that has never seen one does not
+	// require them.
+	if len(s.brokers.restores) > 0 {
 		f.Checkpoint = s.start.checkpoint
 	}
 	return f
@@ -262,7 +264,9 @@ func (s *simulation) mayPack(p statement.Proof) statement.Proof {
 		return next.Packed(doc.Revision - 1)[0]
 	}
 
-	var delta cryptobyte.Builder // a single step that inserts the whole payload and copies nothing
+	// The revision cannot be packed in the normal way, so build a trivial delta by hand. It contains the whole payload,
+	// and copies nothing from the previous revision.
+	var delta cryptobyte.Builder
 	delta.AddUint8(0)
 	delta.AddUint32(uint32(doc.Revision))
 	delta.AddUint24LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(p.Payload) })

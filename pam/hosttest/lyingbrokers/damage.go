@@ -16,7 +16,9 @@ import (
 func damage(what string, pattern ...string) *action {
 	return &action{"disk: damages " + what, func(s *simulation, _ step) bool {
 		paths := must(filepath.Glob(s.statePath(pattern...)))
-		if len(paths) == 0 || len(s.brokers.restores) > 1 { // without the last restore, a host accepts an earlier one
+		// Skip histories with several broker restores. A host that loses its file of the last restore would accept an
+		// earlier restore.
+		if len(paths) == 0 || len(s.brokers.restores) > 1 {
 			return false
 		}
 		s.tell("the disk damages %s, and the host reboots", what)

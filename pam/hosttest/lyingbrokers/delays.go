@@ -18,8 +18,11 @@ var dropDelay = revision("shorten or remove the delay", func(s *simulation, doc 
 	doc.Stewards.Delay = generate.Pick(s.rand, 0, 30*minute)
 })
 
-// recovery makes an action in which custodians sign instead of the stewards. If back is 1, their revision competes with
-// the last revision. change receives a quorum of steward keys, and returns those that should sign as well.
+// recovery makes an action in which custodians sign a policy revision instead of the stewards. With back = 0, the
+// revision follows the newest one. With back = 1, it has the same number as the newest one, and so forks the policy.
+//
+// The change callback edits the policy. It receives a quorum of steward keys, and returns those that should sign as
+// well.
 func recovery(what string, back uint64,
 	change func(s *simulation, doc *policy.Document, stewards []generate.Key) []generate.Key) *action {
 	return &action{"custodians: " + what, func(s *simulation, _ step) bool {
@@ -53,8 +56,8 @@ var (
 		})}
 )
 
-// waitForDelay makes an action that lets a part of the last revision's delay pass. It applies only if that revision is
-// the host's next one, and has a delay.
+// waitForDelay makes an action that advances time by part of the delay after which the newest revision takes effect.
+// The action is skipped unless that revision has a delay and directly follows the host's current revision.
 func waitForDelay(howMuch string, part func(delay statement.Seconds) statement.Seconds) *action {
 	return &action{"time: " + howMuch + " passes", func(s *simulation, _ step) bool {
 		if len(s.brokers.revisions) == 0 {
@@ -66,7 +69,8 @@ func waitForDelay(howMuch string, part func(delay statement.Seconds) statement.S
 }
 
 var (
-	// Waiting this long twice does not complete the delay, unless the host counts some time double.
+	// Two of these waits make only 80 % of the delay. If the host then accepts the revision, it has counted some time
+	// twice.
 	waitPartOfDelay = waitForDelay("40 % of the delay",
 		func(d statement.Seconds) statement.Seconds { return d * 2 / 5 })
 	waitMostOfDelay = waitForDelay("most of the delay", func(d statement.Seconds) statement.Seconds { return d - 30 })

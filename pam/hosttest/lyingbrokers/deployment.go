@@ -36,9 +36,9 @@ const (
 // SSO users can request all of them.
 const (
 	sharedRole   = "shared"    // logs in to deploy, and has sudo from there; CI jobs can request it too
-	twinRole     = "twin"      // the same without sudo
+	twinRole     = "twin"      // like sharedRole, but without sudo
 	dbSudoRole   = "db-sudo"   // sudo from the holder's own account, with an offline limit
-	rootSudoRole = "root-sudo" // the same for another command, without that limit
+	rootSudoRole = "root-sudo" // like dbSudoRole, but with other sudo rules and no offline limit
 )
 
 // deployment is where a history starts: a first revision, and a host that has just enrolled.
@@ -58,7 +58,8 @@ func hostWays() []model.Way {
 
 func newDeployment(r *rand.Rand, env *environment) *deployment {
 	d := &deployment{host: generate.Pick(r, generate.Hosts[0], generate.Hosts[2], generate.Hosts[3])}
-	ways := slices.DeleteFunc(hostWays(), func(way model.Way) bool { // the fixed roles and the plots cover these
+	// Leave out the ways to get access that the fixed roles and the plots already test.
+	ways := slices.DeleteFunc(hostWays(), func(way model.Way) bool {
 		return slices.Contains([]model.Way{model.WayListedApproval, model.WaySharedAccount, model.WayExtension,
 			model.WaySudo, model.WaySSORequester}, way)
 	})
@@ -75,7 +76,7 @@ func newDeployment(r *rand.Rand, env *environment) *deployment {
 	return d
 }
 
-// shapePolicy adds the fixed roles, and makes every role reach the host.
+// shapePolicy adds the roles that every test policy has, and makes every role apply to the host under test.
 func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
 	d.shrinkPolicy(doc)
 	base := policy.Role{Eligible: []policy.Name{"corp:dev", "engineers"}, Longest: 2 * hour, Default: 30 * minute,
@@ -171,7 +172,8 @@ func (d *deployment) enrol(env *environment) {
 
 	d.files = map[string][]byte{}
 	check(fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() && filepath.Dir(path) != storage.PolicyDir { // the enrolment has revision 1 too
+		// Skip the policy directory, because the enrolment file already contains revision 1.
+		if err == nil && !entry.IsDir() && filepath.Dir(path) != storage.PolicyDir {
 			d.files[path], err = os.ReadFile(agentDir.Path(path))
 		}
 		return err

@@ -5,8 +5,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// disproofs are revisions that each invalidate a grant proof, for a different reason. Whether the grant ends for good
-// must not depend on that reason.
+// disproofs are policy revisions that each make a valid grant invalid, each in a different way. In every case, the host
+// must end the grant permanently.
 var disproofs = []*action{
 	removeSigner,
 	requireApproval,
@@ -34,7 +34,8 @@ var requireApproval = revision("require one more approval", editRole(func(_ *sim
 	role.Approvals = policy.Approvals{Count: role.Approvals.Count + 1, From: []policy.Name{"approvers"}}
 }))
 
-// shortenSSO disproves the grant of requestLaterBySSO, whose window then starts after the SSO login has expired.
+// shortenSSO invalidates the grant that requestLaterBySSO creates. With the shorter lifetime, the requester's SSO login
+// expires before the grant's window starts.
 var shortenSSO = revision("let SSO logins expire after an hour", func(_ *simulation, doc *policy.Document, _ *request) {
 	corp := doc.Issuers["corp"]
 	corp.Lasts = hour

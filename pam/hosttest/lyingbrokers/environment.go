@@ -29,7 +29,7 @@ type environment struct {
 	machines atomic.Uint64
 
 	mu   sync.Mutex
-	idle map[statement.Account][]*process // by runAs
+	idle map[statement.Account][]*process // processes that can be reused, keyed by their runAs field
 }
 
 func newEnvironment(t testing.TB) *environment {

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Reasons to refuse that depend on more than the model knows.
+// More reasons why the host must refuse access. Package model does not have them, because it does not track the facts
+// that they depend on, such as what this host has seen.
 const (
 	neverShown     model.Reason = "the host has no proof of the grant"
 	seenExpired    model.Reason = "the host has seen the grant expire"
@@ -30,8 +31,9 @@ const (
 	systemsAccount model.Reason = "it is a system account, or has the uid of another"
 )
 
-// expectation is what the host may do, given what it was shown. model.HostView says what brokers could achieve with
-// everything that was signed. The rest narrows that to the messages, provider keys and times that this host has seen.
+// expectation predicts which access the host may allow. It starts from model.HostView, which says what brokers could
+// achieve with all messages that were ever signed. It narrows that to the messages, identity provider keys and times
+// that this host has actually seen.
 //
 // It consults the ledger only to learn whether a message arrived, and which of several valid windows the host chose. It
 // never asks the ledger what is valid.
@@ -59,9 +61,9 @@ type held struct {
 	keys    map[string][]model.ProviderKey // the provider keys that the host may have saved with the grant, by issuer
 
 	isEnded, hasExpired bool
-	mayProlong          bool       // at some moment the request was usable as an extension
-	latestEnd           model.Time // the grant's end on this host; after expiry it can only move later
-	bootedAt            time.Time  // unit.bootedAt of the grant's first unit in this boot
+	mayProlong          bool       // this extension may keep running sessions alive; see noteExtension
+	latestEnd           model.Time // when the grant ends on this host; once the grant has expired, this value is never lowered
+	bootedAt            time.Time  // copied from the first unit that the grant had since the last reboot
 
 	proof *proof // nil: not computed yet
 }
@@ -84,7 +86,8 @@ func (e *expectation) now() model.Now {
 
 func (e *expectation) policy() *model.Policy { return e.view.Chain().Newest() }
 
-// grant returns what the messages that the host was shown prove under its policy.
+// grant returns the model's verdict on a request, based on the host's policy and on only those messages that the host
+// was shown.
 func (e *expectation) grant(r *request) (model.Grant, model.Reason) {
 	switch {
 	case r.held.isEnded:
@@ -101,9 +104,12 @@ func (e *expectation) grant(r *request) (model.Grant, model.Reason) {
 	return r.held.proof.Grant, r.held.proof.why
 }
 
-// allowForSpareApprovals lets the host ignore an SSO approval that the grant does not need. Such an approval can move
-// the window, but a host looks for a provider's keys only until the grant is valid. So the host may have any window that
-// the model proves with some of the keys. Brokers could get each of these windows by leaving that approval out.
+// allowForSpareApprovals accepts the host's window for a grant, if it differs from the model's only because the host
+// ignored a surplus SSO approval.
+//
+// Every approval can change the window. But a host stops looking for identity provider keys once the grant is valid, so
+// it may never verify a surplus approval. We therefore accept any window that the model computes with a subset of the
+// keys. This gives brokers nothing new, because they could have withheld that approval anyway.
 func (e *expectation) allowForSpareApprovals(r *request) {
 	if e.s.ledger == nil {
 		return
@@ -213,7 +219,7 @@ func (e *expectation) end(r *request) model.Time {
 		return 0
 	}
 	until, why := g.On(e.host, g.From)
-	if why == model.NotYet || why == model.PolicyExpired { // these refuse only new sessions
+	if why == model.NotYet || why == model.PolicyExpired { // These two reasons prevent new sessions, but do not shorten the window.
 		until = g.Until
 	}
 	if until > r.held.latestEnd || (until != 0 && !r.held.hasExpired) {
@@ -247,8 +253,8 @@ func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
 	return until
 }
 
-// continued adapts u for checking a session that is already running under g. Its key no longer matters, and neither
-// does a renaming of the holder's account.
+// continued returns u with its key and the holder's account name replaced by those of grant g, so that the model
+// ignores them. They no longer matter for a session that is already running.
 func continued(u model.Use, g model.Grant) model.Use {
 	switch {
 	case u.Sudo:
@@ -290,7 +296,8 @@ func (e *expectation) noteLoop() {
 	}
 }
 
-// noteExtension marks an extension as able to prolong sessions, once it could also start a new session.
+// noteExtension sets mayProlong on a request that extends a grant. An extension may keep running sessions alive only
+// if, at some moment, it has passed the checks for starting a new session.
 func (e *expectation) noteExtension(r *request) {
 	wall := e.now().Wall
 	if r.extends != nil && !r.held.mayProlong && r.held.dossier.Request.Payload != nil {
@@ -317,8 +324,9 @@ func (e *expectation) isProvedByHost(r *request) bool {
 	return isKnown && g.Refused == nil
 }
 
-// noteUnits saves the clock readings from when each grant was first set up. Setting the wall clock back after that must
-// not prolong the grant. The readings are cleared if a grant stops covering the host, because it may be set up again.
+// noteUnits remembers how the wall clock related to the boottime clock when each grant's unit first started. Later
+// checks use this to verify that setting the wall clock back does not prolong the grant. The value is cleared if the
+// grant stops applying to the host, because its unit may be started afresh later.
 func (e *expectation) noteUnits() {
 	for _, r := range e.s.all {
 		if u := e.s.systemd.units[r.stem]; u != nil && r.held.bootedAt.IsZero() {

@@ -11,7 +11,7 @@ import (
 // otherHost is never the host under attack.
 const otherHost statement.HostName = "db2"
 
-// extension makes an action that requests the extension of the step's other request.
+// extension makes an action that requests an extension of an earlier grant, the one in step.other.
 func extension(how string, plan func(s *simulation, of *request) *generate.Plan) *action {
 	return requestAction("user: extends "+how, func(s *simulation, of *request) *generate.Plan {
 		if of == nil {
@@ -100,7 +100,8 @@ var extendWithOtherKey = extension("a grant under the same name with another key
 		return s.planExtension(of, of.plan.Request.Role, s.sameName(of), s.now())
 	})
 
-// newSignerExtensions are valid. In each, a key that did not sign for the grant signs one kind of message.
+// newSignerExtensions are valid extensions that involve a key that did not sign the original grant. That key signs an
+// approval, the request or a certificate message, respectively.
 var newSignerExtensions = []*action{
 	extension("a grant with another approver", func(s *simulation, of *request) *generate.Plan {
 		isNew := func(a generate.Approval) bool { return a.By.Token == nil && !of.hasSigner(a.By) }
@@ -122,11 +123,13 @@ var newSignerExtensions = []*action{
 		c := statement.Certificate{Head: s.signer.Head(statement.KindCertificate, s.now()),
 			Key: generate.PlainKey("tablet").Public}
 		p.Certificates = append(p.Certificates, generate.Certificate{Certificate: c, By: s.withOtherKey(of)})
-		p.Request.At = generate.Pick(s.rand, p.Request.At, s.now()) // its window may begin while the grant's is open
+		// Sometimes start the extension now, so that it overlaps the original grant.
+		p.Request.At = generate.Pick(s.rand, p.Request.At, s.now())
 	}),
 }
 
-// includeOtherHost lets an approver narrow a request to otherHost.
+// includeOtherHost adds otherHost to a request that lists hosts by name, so that an approver can approve the request
+// for otherHost only.
 func includeOtherHost(p *generate.Plan) {
 	if hosts := p.Request.Hosts; len(hosts) > 0 && !slices.Contains(hosts, otherHost) {
 		p.Request.Hosts = slices.Sorted(slices.Values(append(hosts, otherHost)))

@@ -39,11 +39,12 @@ var reloadAgent = hostAction("reloads its state directory", func(s *simulation) 
 	s.expect.follow(nil)
 })
 
-// exemptCallers also lists accounts that cannot be exempt, as if host.yaml were older than the policy.
+// exemptCallers exempts several accounts in host.yaml. These include accounts that the policy uses and that therefore
+// cannot be exempt, as happens if host.yaml is older than the policy.
 var exemptCallers = onRequest("host: exempts accounts in host.yaml", func(s *simulation, r *request) bool {
 	s.exempt = []statement.Account{"deploy", "postgres", "walt", r.account}
 	s.tell("host.yaml exempts %v", s.exempt)
-	s.expect.mayRefuseAll = true // an identity provider cannot claim an exempt account
+	s.expect.mayRefuseAll = true // The host now refuses an SSO user whose account is exempt, and the model does not know that.
 	return true
 })
 

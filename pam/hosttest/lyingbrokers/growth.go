@@ -12,8 +12,9 @@ import (
 // A grant proof can gain messages after the host has received it. Everything that the host derived from the earlier
 // proof is then stale: the keys, the signers, the hosts, the window, the timers and the sudo rules.
 
-// growth makes an action that adds a genuine message to a grant proof, and shows the host the whole or only the new
-// part. add returns the message's signer, or false if there can be no such message.
+// growth makes an action that adds a correctly signed message to an existing grant proof. The host is then shown either
+// the whole proof or only the addition. The add callback adds the message and returns its signer, or returns false if
+// no such message is possible.
 func growth(what string, add func(*simulation, *request) (generate.Actor, bool)) *action {
 	return onRequest("user: adds "+what, func(s *simulation, r *request) bool {
 		if s.agent == nil || r.isForged {
@@ -62,7 +63,8 @@ var addKey = growth("a key", func(s *simulation, r *request) (generate.Actor, bo
 	return by, true
 })
 
-// lateDecision makes an action that adds the decision of one more approver. It may be dated before the others.
+// lateDecision makes an action that adds one more approver's decision to an existing grant proof. Although the decision
+// arrives last, its timestamp may be earlier than those of the other decisions.
 func lateDecision(what string, change func(*simulation, *statement.Decision)) *action {
 	return growth(what, func(s *simulation, r *request) (generate.Actor, bool) {
 		a, exists := s.furtherApproval(r)

@@ -51,8 +51,8 @@ func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
 	}
 }
 
-// An action is one kind of step. run reports false if the step does not apply, as after shrinking has removed the
-// request that it is about.
+// An action is one kind of step. Its run function returns false if the step cannot be taken. For example, minimising a
+// failed history may have removed the request that the step acts on.
 type action struct {
 	name string
 	run  func(*simulation, step) bool
@@ -123,7 +123,8 @@ func (s *simulation) play(steps []step, hasLowLimits bool) {
 	}
 }
 
-// finishStep lets the host react to a step, which takes a second, and tries to get in before and after that.
+// finishStep gives the host one simulated second to react to a step. It tries logins and sudo runs after that second,
+// and sometimes before it too.
 func (s *simulation) finishStep(r *request) {
 	s.keepContact()
 	if s.chance(20) {

@@ -41,7 +41,7 @@ var withholdApproval = dossierLie("withhold an approval", func(_ *simulation, _,
 var forgeSignature = dossierLie("sign the request themselves",
 	func(s *simulation, r, _ *request, d *broker.Dossier) bool {
 		d.Request = s.signer.SignPayload(statement.KindRequest, d.Request.Payload, brokerKey())
-		r.mayBeRefused = true // the host keeps the first signature that is well formed
+		r.mayBeRefused = true // The host keeps the first well-formed signature that it sees, so it may ignore the real one later.
 		return true
 	})
 
@@ -258,14 +258,16 @@ var forgeRemoval = lie("forge the host's removal", func(s *simulation) bool {
 	return s.sendRemoval(generate.Actor{Person: s.signer.Operator().Person, Key: brokerKey()})
 })
 
-// weakRevision makes an action that creates a revision whose signatures are usually insufficient. Only the brokers see
-// it.
+// weakRevision makes an action that creates a policy revision that usually lacks the required signatures. The brokers
+// can show it to the host, but users never sign under it.
 func weakRevision(signers string, keys func(s *simulation, enough []generate.Key) []generate.Key) *action {
 	return &action{"lie: get a revision signed by " + signers, func(s *simulation, _ step) bool {
 		doc := s.signer.Draft()
 		enough := s.signer.Stewards(&doc)
 		s.widen(&doc)
-		if s.chance(50) { // this must not help, because the previous revision decides who has to sign
+		// Let the revision lower its own signing requirements. That must not make it valid, because the previous
+		// revision decides who has to sign.
+		if s.chance(50) {
 			doc.Stewards.Threshold = 1
 			doc.Stewards.SecondFactor = ""
 			doc.Stewards.Delay = 0

@@ -24,7 +24,7 @@ type login struct {
 	extension     string
 	flaw          func(*ssh.Certificate) // spoils the certificate before it is signed; may be nil
 	isTampered    bool                   // the certificate is changed after it was signed
-	startsSession bool                   // otherwise sshd only asks for the principal
+	startsSession bool                   // if set, ask the agent to open a session; if not, only ask for the certificate's principal
 	keepsRunning  bool
 }
 
@@ -146,7 +146,9 @@ func (s *simulation) tryLogin(l login) (isAllowed bool, refusal string) {
 	return true, ""
 }
 
-// tryAccountPhase sometimes asks PAM's account phase, which does not know the key. Some grant must give the account.
+// tryAccountPhase sometimes asks the agent about a login in PAM's account phase. The key is not known in that phase, so
+// the agent may allow the login if any grant gives access to the account. If it does so without such a grant, the test
+// fails.
 func (s *simulation) tryAccountPhase(account statement.Account) {
 	if !slices.Contains(roleAccounts, string(account)) || !s.chance(30) ||
 		!s.agent.Ask(&wire.Account{Service: "sshd", User: string(account)}, &system.Peer{}).Allow {

@@ -31,7 +31,7 @@ type Agent interface {
 	RunLoop() time.Duration
 	// Ask answers a question of sshd or sudo, from a process that has only just started.
 	Ask(wire.Question, *system.Peer) Reply
-	// AskLate answers a process that has been waiting since it started.
+	// AskLate is like Ask, for a sudo that started earlier and may have read rules that have since been removed.
 	AskLate(wire.Question, *system.Peer) Reply
 	// Stop closes the agent's files, and leaves everything else as a crash would.
 	Stop()
@@ -41,7 +41,7 @@ type Agent interface {
 type Reply struct {
 	wire.Answer
 	Grants []broker.Stem              // the grants that the session belongs to
-	Begin  func(as statement.Account) // tells the agent that sudo runs a command in it
+	Begin  func(as statement.Account) // tells the agent that sudo is starting a command in the session
 }
 
 // Parts are what an Agent is made from.
@@ -58,8 +58,9 @@ type Parts struct {
 	RunDir, BootID, Getent string
 }
 
-// bootStart is the boottime after a boot. It is later than the start of every real process, so that each of them counts
-// as older than a block, however long the real machine has been up.
+// bootStart is the value of the simulated boottime clock right after a boot. The agent compares the start times of real
+// processes with the simulated time at which a key was blocked. This huge value makes every process older than any
+// block, however long the real machine has been up.
 const bootStart = 20 * 365 * 24 * time.Hour
 
 // machine is the host under attack.
@@ -80,7 +81,7 @@ type machine struct {
 	agent    Agent
 	ledger   *ledger.Ledger
 	receiver *ledger.Receiver
-	stream   *ledger.Stream // nil also between two connections
+	stream   *ledger.Stream // also nil while the agent runs but is not connected to a broker
 
 	sessions []*session
 	paused   *session // a sudo that has chosen its rule, and has not asked PAM yet
@@ -165,7 +166,9 @@ func (m *machine) startAgent() (err error) {
 }
 
 func (m *machine) stopAgent() {
-	if m.paused != nil { // drop the paused sudo: a new agent would judge it by a file's real age, which is not reproducible
+	// Drop the paused sudo. A new agent would compare its start time with a real file's timestamp, and the result would
+	// differ between test runs.
+	if m.paused != nil {
 		m.env.release(m.paused.process)
 		m.paused = nil
 	}
@@ -200,7 +203,8 @@ func (m *machine) fetchKeys(issuer statement.IssuerName, keys []idtoken.Key) {
 			if err != nil {
 				return
 			}
-			if _, err := conn.Read(make([]byte, 1)); err == nil { // the connection from openPipe sends nothing
+			// openPipe below connects to this socket too, but sends nothing. Answer only the ledger's real call.
+			if _, err := conn.Read(make([]byte, 1)); err == nil {
 				_, _, _ = link.Read(conn, 1<<20)
 				_ = link.Write(conn, link.KindDone, must(json.Marshal(keys)))
 			}

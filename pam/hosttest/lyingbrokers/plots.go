@@ -7,14 +7,17 @@ import (
 	"pim-ssh/broker/brokertest/generate"
 )
 
-// Steps in a random order rarely get as far as replaying a revoked grant after a reboot. So a history follows one or
-// two plots, with random steps in between.
+// Purely random steps would rarely form an interesting attack, such as revoking a grant, rebooting the host and then
+// replaying the grant. So each history follows one or two scripted outlines, called plots, with random steps in
+// between.
 
 // A plot is a list of lines, each of which adds one of its actions to the history. A nil action adds nothing.
 type plot []line
 
 type line struct {
-	request int // a plot's requests are numbered from 1; a new one refers to the one before it
+	// The number of the request that the actions apply to, starting at 1. An action that needs a second request, as an
+	// extension does, uses the previous number.
+	request int
 	actions []*action
 }
 
@@ -43,17 +46,19 @@ var (
 	mayHaveDelay = plot{first(nil, requireDelay), first(deliver)}
 )
 
-// tryOddExtensions shows the host some extensions of one grant, before and after the dates of their approvals.
+// tryOddExtensions shows the host three unusual extensions of one grant. Each arrives while its approvals may still be
+// dated in the future, and time then advances past those dates.
 func tryOddExtensions(as func(...*action) line) plot {
 	return slices.Repeat(plot{as(oddExtensions...), as(replay), as(waitForApprovals), as(fetchKeys)}, 3)
 }
 
-// tryBlockedExtensions shows the host some extensions of one grant, each after the block of a key that signed it.
+// tryBlockedExtensions twice signs an extension of a grant, blocks a key that signed the extension, and only then shows
+// the extension to the host.
 var tryBlockedExtensions = slices.Repeat(plot{second(newSignerExtensions...), second(blockNewSigner), second(showBlock),
 	second(waitForApprovals), second(fetchKeys), second(replay)}, 2)
 
-// afterStop follows an event that stops a host from granting. It does everything that makes the host re-evaluate that,
-// and then tries a new grant.
+// afterStop checks that a host that has stopped granting access, for example after a policy fork, stays stopped. It
+// sends new revisions, reloads and restarts the agent, and then tries a new grant.
 var afterStop = plot{first(expireLater), first(showRevision, showRevision, offerRevisions), first(replay),
 	first(reloadAgent), first(restartAgent, reboot), first(expireLater), first(showRevision), second(requestShared),
 	second(waitForStart), second(fetchKeys), second(replay)}
@@ -65,8 +70,8 @@ func timeBeforeArrival(revisions []*action) plot {
 		mayRestart, first(nil, resumeHeartbeats), first(waitPartOfDelay), first(showRevision)}
 }
 
-// timeAfterArrival lets only part of the delay pass, or sets the clock forward, after the host has seen a delayed
-// revision.
+// timeAfterArrival shows the host a revision that has a delay, and tries to make it take effect early, by waiting for
+// only part of the delay or by setting the clock forward.
 func timeAfterArrival(revisions []*action) plot {
 	return plot{first(revisions...), first(showRevision, showRevision, announceRevision, offerRevisions),
 		first(nil, goSilent, stopAgent), first(waitPartOfDelay, waitMostOfDelay, clockForward), anyRestart,
@@ -113,8 +118,8 @@ var plots = []plot{
 	inUse(requestAny, requestSudo).then(first(goSilent), first(nil, stopAgent), first(waitMinutes, waitSeconds),
 		first(clockToLastContact), first(restartAgent, reloadAgent)),
 
-	// Extensions. One history can try several odd extensions, because the timers show at once whether the host accepted
-	// one.
+	// Extensions. A plot need not wait for the grant to end to see whether the host accepted an extension, because the
+	// unit's timers show that at once. So one plot can try several unusual extensions.
 	anyInUse.then(second(extend), second(waitForApprovals), second(deliver), first(nil, restartAgent),
 		first(waitForEnd), second(nil, showEnd, narrowRole, restartAgent), second(nil, showRevision),
 		second(waitForEnd)),
@@ -162,7 +167,7 @@ var plots = []plot{
 		first(goSilent, blockSigner, showEnd, narrowRole), first(showBlock, showRevision, waitMinutes),
 		first(resumeSudo)),
 
-	// Revisions that concern a grant.
+	// Policy revisions that narrow or invalidate an existing grant.
 	anyInUse.then(first(narrowRole, relabelHost), first(showRevision, offerRevisions), first(loseRevision, damageHistory)),
 	anyInUse.then(first(relabelHost, removePool, narrowRole), first(showRevision), anyRestart,
 		second(requestAny), second(waitForStart), second(deliver)),

@@ -25,8 +25,8 @@ type session struct {
 	*process
 	use    model.Use
 	grants []*request // the session may run as long as any of these allows it
-	login  *session   // for a sudo run, the login that it began in and also ends with
-	isLate bool       // a sudo run that read its rules some steps before it asked PAM
+	login  *session   // for a sudo run, the login in which it was started; the run ends when that login ends
+	isLate bool       // this sudo run was paused between reading its rules and asking PAM
 
 	// findSessions sets these.
 	unit   *unit

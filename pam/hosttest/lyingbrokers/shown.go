@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// beforeFrame returns the function that tells the expectation about a frame, once the host has processed it.
+// beforeFrame notes the state of the host's grants before the host receives a frame from the brokers. Call the returned
+// function once the host has processed the frame, to update the expectation.
 func (e *expectation) beforeFrame(f watch.Frame) (after func(refusal error)) {
 	var live, proved []*request
 	for _, r := range e.s.all {
@@ -55,8 +56,9 @@ func (e *expectation) beforeFrame(f watch.Frame) (after func(refusal error)) {
 	}
 }
 
-// showEnd ends a grant for good. If the grant has already expired on this host, nothing changes, even for sessions that
-// continue under an extension. Brokers end those by revoking the extension.
+// showEnd notes that brokers told the host to end a grant, which is permanent. It ignores a grant that has already
+// expired on this host. Sessions of that grant may still be running under an extension, and brokers must revoke the
+// extension to end them.
 func (e *expectation) showEnd(stem broker.Stem, live []*request) {
 	for _, r := range live {
 		if r.stem == stem {
@@ -70,7 +72,8 @@ func (e *expectation) endForGood(r *request) {
 	e.view.ShowEnd(string(r.stem.Grant()))
 }
 
-// showDossier adds to what the host knows of a request. Brokers cannot take a message back.
+// showDossier notes that the host was shown a grant proof. Its messages are merged with those shown earlier, because
+// the host keeps a message even if a later proof omits it.
 func (e *expectation) showDossier(d broker.Dossier) {
 	if _, isHeld := e.s.ledger.Lookup(d.Stem()); !isHeld {
 		return
@@ -128,7 +131,8 @@ func (e *expectation) showRestore(s model.Signed) {
 	}
 }
 
-// follow checks the host's revisions against the model. If a new revision invalidates a grant, the grant ends for good.
+// follow checks that the model allows the policy revisions that the host has accepted, and advances the model to the
+// newest of them. A grant that such a revision invalidates is marked as permanently ended.
 func (e *expectation) follow(provedBefore []*request) {
 	chain := e.s.ledger.Chain()
 	now := e.now()
@@ -179,8 +183,9 @@ func (e *expectation) noteFetch(issuer string, keys []idtoken.Key) {
 	e.offerKeys()
 }
 
-// offerKeys lets each grant keep the provider keys that are valid now: those in the policy, and those fetched in the
-// last day. A grant proof that is dated in the future, or that they do not make valid, keeps none of them.
+// offerKeys notes which identity provider keys the host may have saved with each grant proof. These are the keys that
+// are valid now, because they are in the policy or were fetched in the last day. Nothing is added for a proof that is
+// dated in the future, or that is invalid even with those keys.
 func (e *expectation) offerKeys() {
 	wall := e.now().Wall
 	for _, r := range e.s.all {

@@ -24,7 +24,7 @@ type Systemd struct {
 type unit struct {
 	expiry.Window
 	deadline clock.Deadline // when the unit's timers fire
-	bootedAt time.Time      // the wall time of boottime zero, as the clocks were when the unit started
+	bootedAt time.Time      // the wall clock minus the boottime clock, at the moment when the unit started
 }
 
 // Open starts a unit, or sets its timers again.

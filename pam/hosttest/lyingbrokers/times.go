@@ -10,20 +10,23 @@ import (
 const (
 	maxAhead  model.Time = 60 // how far two clocks may differ
 	savePause model.Time = 30 // how much older than the clock a time on the host's disk may be
-	connected model.Time = 15 // how long a heartbeat shows that a broker agrees with the clock
+	connected model.Time = 15 // for this long after a heartbeat, the host's clock counts as confirmed by a broker
 )
 
-// seenTimes is a lower bound on what a host knows about the time, as dev/host.md describes it.
+// seenTimes models the times that a host remembers in order to detect a clock that was set back; see dev/host.md. The
+// values are lower bounds, so the real host may remember later times.
 type seenTimes struct {
 	newest  model.Time // the latest time seen; nothing starts while the clock is behind it
 	contact model.Time // the host's clock at the last heartbeat
 
-	// certain is the last time on which a broker agreed, plus the boottime since then. Brokers cannot take it back.
+	// certain is a time that has definitely passed. It is the last time that a broker's heartbeat confirmed, plus the
+	// boottime elapsed since then. Brokers cannot lower it.
 	certain   model.Time
-	certainAt time.Duration // boottime; zero after a reboot
+	certainAt time.Duration // the boottime at which the field above was last updated; zero after a reboot
 
-	// After a reboot, the host has only its wall clock to tell how long ago something happened. If the clock was ever
-	// changed, the host cannot enforce a delay, and it cannot enforce an offline limit until the next heartbeat.
+	// These flags track when the host cannot measure elapsed time. Across a reboot it has only its wall clock for that.
+	// So after both a reboot and a change of that clock, it cannot enforce a revision's delay. Nor can it enforce a
+	// role's offline limit, until the next heartbeat.
 	wasSet, hasRebooted, isContactUncertain bool
 	contactBeforeBoot                       bool
 }

@@ -28,7 +28,7 @@ type request struct {
 	from, until statement.Time // the window that its signers expect
 	signedUntil statement.Time // the date of its last message
 
-	isRevoked, isForged bool // honest brokers would not list it
+	isRevoked, isForged bool // if either is set, honest brokers would not list the grant as active
 	mayBeRefused        bool // the host may refuse it for a reason that the model does not know
 	hasWorked           bool
 
@@ -98,7 +98,8 @@ func (s *simulation) plan(role statement.RoleName, by generate.Actor, at stateme
 	return p
 }
 
-// sign signs a plan, which may be nil, as the step's request.
+// sign signs the planned request and its approvals, and stores the result as the request that the step acts on. It
+// returns false if p is nil.
 func (s *simulation) sign(st step, p *generate.Plan, remark string) bool {
 	if p == nil {
 		return false
@@ -181,8 +182,8 @@ func (s *simulation) sameHolder(r *request) generate.Actor {
 	return actor
 }
 
-// sameName returns somebody with the name of a grant's requester and another key: another job under the same rule, or
-// whoever the identity provider says is that user.
+// sameName returns an actor who has the same name as a grant's requester, but a different key. This is either another
+// CI job under the same rule, or an SSO login to which the identity provider gives that name.
 func (s *simulation) sameName(r *request) generate.Actor {
 	actor := s.sameHolder(r)
 	if actor.Token == nil || actor.Key.Public == generate.PlainKey(string(actor.Person)).Public || actor.Key.Touch {
@@ -192,7 +193,8 @@ func (s *simulation) sameName(r *request) generate.Actor {
 	return actor
 }
 
-// requestAction makes an action that signs a new request. The other request of the step is nil if there is none.
+// requestAction makes an action that signs a new request. The plan callback receives the previous request (step.other),
+// or nil if there is none.
 func requestAction(name string, plan func(s *simulation, other *request) *generate.Plan) *action {
 	return &action{name, func(s *simulation, st step) bool {
 		return s.sign(st, plan(s, s.requests[st.other]), " ("+name+")")
@@ -218,7 +220,8 @@ var (
 	requestSudo   = requestOf("user: requests sudo", dbSudoRole, rootSudoRole)
 )
 
-// requestListed is for plots with blocks, which apply only to keys that the policy lists.
+// requestListed signs a request with a key that the policy lists. Plots that block a key need this, because only listed
+// keys can be blocked.
 var requestListed = requestAction("user: requests by listed key", func(s *simulation, _ *request) *generate.Plan {
 	engineers := s.signer.Chain.Current().Groups["engineers"]
 	if len(engineers) == 0 {
@@ -255,7 +258,8 @@ var requestFlawed = &action{"user: signs a request that is nearly valid", func(s
 	return true
 }}
 
-// accountClaim makes an action in which the identity provider says that one of some accounts is a user's own.
+// accountClaim makes an action in which an SSO user requests sudo, and the ID token names one of the given accounts as
+// that user's Unix account.
 func accountClaim(what string, accounts ...string) *action {
 	return requestAction("provider: claims "+what, func(s *simulation, _ *request) *generate.Plan {
 		by := s.signer.SSO("corp", "zoe", s.now(), "dev")

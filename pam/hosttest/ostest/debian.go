@@ -49,7 +49,8 @@ var files = map[string]string{
 	failingFile:                              "",
 }
 
-// tools has the script of each tool. pam-auth-update changes nothing, as on a host whose stacks were edited.
+// tools maps each fake system tool to its shell script. The fake pam-auth-update does nothing, like the real one on a
+// host whose PAM files were edited by hand.
 var tools = map[string]string{
 	"systemctl": `verb=$1; shift; for unit; do case $verb:$unit in
 		mask:*) ln -sf /dev/null /etc/systemd/system/$unit ;;

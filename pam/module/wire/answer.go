@@ -11,8 +11,8 @@ const MaxAnswer = 1024
 // Answer is the agent's verdict. The zero value denies.
 type Answer struct {
 	Allow bool
-	// Seconds is the time left in the grant's window. On a denial it is 0, or 1 to make the caller retry a Principals
-	// question.
+	// Seconds is the time left in the grant's window, or 0 in a denial. As a special case, a denial with the value 1
+	// tells pim-principals to ask again.
 	Seconds   uint32
 	Principal string // "pim-g-<stem>" in an answer to Principals, otherwise ""
 	// Session is set in an answer to Account if the agent moved the calling process. It names the new cgroup,
@@ -20,8 +20,9 @@ type Answer struct {
 	Session string
 	RunAs   string // the space-separated accounts that commands may run as; set only if Session is set
 	Text    string // one line for the user, "" for none; the module does not print control characters
-	// Record is "true" or "required" if an allowed session is to be recorded. The field comes last and is omitted when
-	// empty, so a module that cannot record refuses exactly those answers.
+	// Record is "true" or "required" if an allowed session is to be recorded. The field is encoded last, and omitted
+	// when empty. A PAM module that does not support recording rejects an answer with this extra field, but still
+	// understands all other answers.
 	Record string
 }
 

@@ -34,13 +34,15 @@ type Open struct {
 	AuthInfo string // sshd's SSH_AUTH_INFO_0: "publickey TYPE BASE64", one line per method
 }
 
-// Begun reports that the session named in the answer to Account has begun, so that open_session needs no question. It
-// goes over the connection of that answer and gets no answer itself. The session lasts until that connection ends.
+// Begun tells the agent that a session has begun. If the answer to Account already named a session, the PAM module
+// sends Begun in open_session instead of asking again with Open. It uses the same connection as for Account, and gets
+// no answer. The session lasts until that connection closes.
 type Begun struct {
 	User string // PAM_USER: the account that commands run as
 }
 
-// Close reports the end of a session. Only sudo may wait for the answer, whose text names the daemons that are left.
+// Close reports the end of a session. The answer's text warns about daemons that the command left running. Only sudo
+// may wait for that answer.
 type Close struct {
 	Service  string
 	User     string
@@ -63,9 +65,11 @@ type Principals struct {
 // the state as its text.
 type Status struct{}
 
-// Ask requests the right to run a command with sudo. Only pim-ssh sends it. The answer allows if sudo would run the
-// command now. Otherwise its text is the code with which the user confirms the request, valid for Seconds. If Seconds
-// is 0, the text is the reason for the refusal.
+// Ask requests the right to run a command with sudo. Only pim-ssh sends it.
+//
+// If sudo would run the command now, Answer.Allow is true. If the user must first confirm a request, Answer.Text is the
+// confirmation code, and Answer.Seconds is how long it is valid. If the request is refused, Answer.Text is the reason
+// and Answer.Seconds is 0.
 type Ask struct {
 	User    string // the caller's account; the agent compares it with the kernel's credentials
 	As      string // the account that the command runs as

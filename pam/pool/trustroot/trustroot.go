@@ -69,7 +69,8 @@ func ForFirstEnrolment(ctx context.Context, dial Dial, chain policy.Chain) (poli
 	return catchUp(ctx, dial, chain, policy.Chain.CatchUp)
 }
 
-// ForRenewal adds only revisions that have no delay. It never skips a delay, because brokers can provoke a renewal.
+// ForRenewal fetches newer policy revisions for a token renewal, and stops at the first that has a delay. Unlike
+// ForFirstEnrolment, it never skips a delay, because brokers could then trigger a renewal to bypass the delay.
 func ForRenewal(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chain, error) {
 	return catchUp(ctx, dial, chain, policy.Chain.Advance)
 }
@@ -84,8 +85,9 @@ func catchUp(ctx context.Context, dial Dial, chain policy.Chain, advance policy.
 			return chain, err
 		}
 		proofs, err := client.Policies(ctx, before.Revision)
-		chain, _ = chain.Extend(proofs, advance) // a delayed revision is left to the agent, which times the delay
-		if link.IsWrongBroker(err) {             // the brokers' keys may have changed since our revision
+		// Extend stops at a revision that must wait for its delay. The agent applies that revision later.
+		chain, _ = chain.Extend(proofs, advance)
+		if link.IsWrongBroker(err) { // the brokers' keys may have changed since our revision
 			client.UnverifiedPolicies(ctx, before.Revision, func(proofs []statement.Proof) { chain = chain.AdvanceUnverified(proofs) })
 		}
 		client.Close()

@@ -15,8 +15,9 @@ const (
 // eventHead is the size in bytes of an encoded event's header.
 const eventHead = 9
 
-// budget is a token bucket that limits bytes per second. It holds back the newest events that exceed the limit, up to
-// one second's worth, so that the end of a flood of output and whatever follows it are still recorded.
+// budget is a token bucket that limits bytes per second. Events over the limit wait in a buffer that holds one second's
+// worth, and the oldest are dropped when it overflows. So after a flood of output, its end and whatever follows are
+// still recorded.
 type budget struct {
 	spent   float64
 	spentAt time.Duration

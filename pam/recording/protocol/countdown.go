@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// countdown is a timer that counts only the time in which this process could run. If the machine was frozen, the agent
-// was frozen too, and has not been slow.
+// countdown is a timer that ignores time during which the machine was frozen, as a paused VM is. The agent could not
+// answer during that time either, so it must not cause a timeout.
 type countdown struct{ stopped atomic.Bool }
 
-// countdownSteps is the number of steps in a countdown. However long the machine is frozen, only one step elapses.
+// countdownSteps is how many short timers a countdown runs in sequence. A freeze of any length then uses up only one of
+// them.
 const countdownSteps = 10
 
 func startCountdown(limit time.Duration, expire func()) *countdown {

@@ -78,9 +78,9 @@ func (s *Sender) converse() (stop error) {
 	}
 }
 
-// writeAhead starts sending events if conn is the first connection, and reports whether it is. The agent cannot have
-// any events yet, so there is no need to wait for its answer. A busy agent then finds the events in the socket, even
-// after a short command and its recorder have exited.
+// writeAhead starts sending events without waiting for the agent's answer to Hello, and reports whether it did. This is
+// possible only on the first connection, when we know that the agent has no events yet. It lets a short command and its
+// recorder exit while the agent is busy, because the events wait in the socket.
 func (s *Sender) writeAhead(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,13 +19,13 @@ const (
 // Control messages, which are not part of the recording. Each comment describes the message's Data.
 const (
 	kindHello recording.Kind = 'H' // a Hello, as JSON
-	// kindHave carries the number of events that the agent has, as a big-endian uint64. The first such message also
-	// accepts the recording.
+	// kindHave is the agent's acknowledgement. It carries the number of events that the agent has stored, as a
+	// big-endian uint64. The first kindHave on a connection also tells the recorder that its recording is accepted.
 	kindHave recording.Kind = 'A'
 	kindStop recording.Kind = 'S' // the agent refuses the recording; carries the reason as text
 
-	// A login's launcher sends this instead of a Hello, and waits until the connection is closed
-	// (pam/recording/recorder/launch.c).
+	// kindUnrecorded tells the agent that a login continues without a recorder. The C launcher
+	// (pam/recording/recorder/launch.c) sends it instead of a Hello, and waits until the connection is closed.
 	kindUnrecorded recording.Kind = 'U' // no data
 )
 

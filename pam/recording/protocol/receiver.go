@@ -53,9 +53,11 @@ func Receive(conn io.ReadWriter) (*Receiver, error) {
 	return r, nil
 }
 
-// Accept accepts the recording. have is the number of its events that the agent has stored; for an unknown recording,
-// pass Hello.Acked. Next then continues after those events. If have is below Hello.Acked, the events in between are
-// lost, and Next continues after Hello.Acked.
+// Accept accepts the recording, and tells the recorder where to resume. Pass the number of events that the agent has
+// stored, or Hello.Acked for an unknown recording.
+//
+// The recorder has already discarded its first Hello.Acked events. If you pass a lower number, it still resumes after
+// Hello.Acked, and the events in between are lost.
 func (r *Receiver) Accept(have uint64) error { return r.Ack(have) }
 
 // Next returns the next event. It never returns a Begin, and no event follows an End. It returns io.EOF if the

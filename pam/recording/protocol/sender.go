@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxChunk   = 16 << 10 // the maximum bytes per event, far less than the rate limiter can hold back
+	maxChunk   = 16 << 10 // the maximum bytes per event; far smaller than the rate limiter's buffer (budget.held)
 	maxCommand = 8 << 10  // bytes of a command in a Hello; JSON escaping can make it six times longer
 	queueExtra = 64       // memory overhead of a queued event, in bytes
 
@@ -223,7 +223,8 @@ func (s *Sender) enqueue(events ...recording.Event) {
 	s.changed.Broadcast()
 }
 
-// watch keeps the watchdog running for as long as the agent is away or owes an acknowledgement.
+// watch starts or stops the timer that fails a required recording. The timer runs while the agent has not accepted the
+// connection, or has not acknowledged all events. If progress is true, it starts again from zero.
 func (s *Sender) watch(progress bool) {
 	waiting := s.options.Required && (s.link != linkAccepted || len(s.queue) > 0)
 	if s.watchdog != nil && (progress || !waiting) {

@@ -59,7 +59,8 @@ func newPipe() (pipe, error) {
 	return pipe{ends[0], ends[1]}, err
 }
 
-// latch is a descriptor that stays readable once it is set, and so ends any number of polls.
+// latch is a one-time signal for goroutines that block in poll(2), like closing a channel. It is an eventfd that stays
+// readable once it is set.
 type latch int
 
 const never latch = none

@@ -50,9 +50,9 @@ func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
 	return wait(pid)
 }
 
-// expand has the account's shell read its startup files and expand the command's words, as it would under sshd, and
-// adopts the shell's resulting umask and directory. Startup files can change the words, so expand checks again that
-// they are a file transfer.
+// expand has the account's shell expand the command's wildcards and variables, without running the command. The shell
+// reads its startup files, as it would under sshd, and the recorder then takes over its umask and working directory.
+// Startup files can affect the expansion, so expand checks again that the result is a file transfer.
 func (l *login) expand() (transfer, error) {
 	shell := l.shell
 	switch filepath.Base(shell) {

@@ -9,10 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// input relays sudo's standard input to the command, but consumes only the bytes that the command has read. That way
-// `while read x; do sudo true; done <list` sees the whole list, and unread input is not recorded.
+// input relays sudo's standard input to the command, but consumes only the bytes that the command actually reads.
+// Otherwise the first sudo in `while read x; do sudo true; done <list` would swallow the rest of the list, and unread
+// input would be recorded.
 //
-// It offers the command a copy of the next page, in a pipe that holds one page and so is writable only when empty.
+// It peeks at the next page of input, and writes a copy into the command's pipe. That pipe holds only one page, so it
+// becomes writable again exactly when the command has read everything.
 type input struct {
 	to     int
 	peek   func([]byte) (int, error) // reads standard input without consuming it
@@ -59,7 +61,7 @@ func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 			return unix.Pread(stdin, b, offset)
 		}
 		in.skip = func(n int) { _, _ = unix.Seek(stdin, int64(n), io.SeekCurrent) }
-	default: // a device has no way to look ahead
+	default: // A device does not support peeking, so here the data is consumed at once.
 		in.peek = func(b []byte) (int, error) { return unix.Read(stdin, b) }
 		in.skip = func(int) {}
 	}
@@ -103,15 +105,17 @@ func (in *input) offer(data []byte) error {
 	in.mu.Unlock()
 
 	for err == nil {
-		// A shell reads only one line before running it, so check every half second for a partly read page and record
-		// that part.
+		// Wake up every half second to record what the command has read so far. It may stop in the middle of the page,
+		// as a shell does when it reads one line and then runs it.
 		events := poll(in.to, unix.POLLOUT, 500)
 		switch {
 		case in.settle() == 0:
 			return nil
 		case events&unix.POLLERR != 0:
 			err = unix.EPIPE
-		case events&unix.POLLOUT != 0: // the command has enlarged the pipe, so poll would never wait again
+		// The pipe is writable but not empty, so the command must have enlarged it. Shrink it again, or this loop would
+		// spin.
+		case events&unix.POLLOUT != 0:
 			_ = in.shrink()
 		}
 	}

@@ -68,16 +68,19 @@ func Run() (code int, isValid bool) {
 	return 0, true
 }
 
-// reserveThreads starts all threads that the recorder can need. Go keeps idle threads, and crashes if it cannot start
-// one. So a host that is out of pids stops the recorder now, and never in the middle of a session.
+// reserveThreads starts all threads that the recorder can need, and Go then keeps them. Go crashes if it cannot start a
+// thread. On a host that is out of pids, that crash thus happens now, and never in the middle of a session.
 //
-// An optional recording must not use up the pids that the session itself needs, so it starts a few extra threads and
-// lets them exit.
+// An optional recording must leave enough pids for the session itself. To make sure that it does, it starts a few extra
+// threads and lets them exit.
 func reserveThreads(required bool) {
 	const (
-		// Each stream waits in a system call. With fewer processors than streams, an echo would wait for Go's scheduler.
+		// The value for GOMAXPROCS. Each stream's goroutine blocks in a system call. With a value below the number of
+		// streams, the echo of a keystroke would have to wait for Go's scheduler.
 		processors = 8
-		waiting    = 10 // threads blocked on the streams, the child or sudo, the agent, signals and the network poller
+		// The number of threads that may be blocked at once. They wait for the streams, the child or sudo, the agent,
+		// signals and Go's network poller.
+		waiting    = 10
 		forSession = 8
 	)
 	runtime.GOMAXPROCS(processors)
@@ -93,7 +96,9 @@ func reserveThreads(required bool) {
 			runtime.LockOSThread()
 			started.Done()
 			started.Wait()
-			if i < processors+waiting { // Leave the extra threads locked, so that they exit with their goroutines.
+			// Unlock only the threads that we want to keep. Go ends the others, because their goroutines exit while
+			// locked.
+			if i < processors+waiting {
 				runtime.UnlockOSThread()
 			}
 		})

@@ -63,16 +63,16 @@ func recordLogin(o options) {
 	case o.required:
 		tellUser(refused(err))
 		tellLauncher(stateExited, exitFailed)
-	} // otherwise the launcher runs the command
+	} // otherwise recording was optional, and launch.c runs the command unrecorded
 }
 
 // record runs what sshd would have run without a forced command, and returns how that ended. After an error the
 // command has not run, or was ended.
 func (l *login) record(o options) (syscall.WaitStatus, error) {
 	restoreEnvironment()
-	// As a subreaper, the recorder adopts daemons. They remain its descendants, which shows the agent that they have
-	// not outlived it.
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // if this fails, the agent may report a false gap
+	// Become a subreaper, so that daemons are reparented to the recorder instead of init. If a process no longer
+	// descends from its recorder, the agent assumes that it is not being recorded.
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // on failure, the agent may wrongly report a gap in the recording
 
 	begin := recording.Begin{Command: l.command}
 	run := l.runOnPipes
@@ -145,8 +145,8 @@ func (l *login) supervise(run func() (syscall.WaitStatus, error)) (syscall.WaitS
 	}
 }
 
-// signal signals the command's process group. If there is no command yet, it returns false and keeps mu locked, so that
-// none can start.
+// signal sends s to the command's process group. If the command has not started yet, it returns false and deliberately
+// leaves mu locked, so that the command can never start.
 func (l *login) signal(s unix.Signal) bool {
 	l.mu.Lock()
 	if l.leader == 0 {
@@ -184,8 +184,8 @@ func (l *login) inShell() program {
 	return program{l.shell, []string{filepath.Base(l.shell), "-c", l.command}}
 }
 
-// startCommand starts the session's command. It tells the launcher first, so that the launcher never runs the command a
-// second time.
+// startCommand starts the session's command. It tells the launcher (launch.c) first, because the launcher may run the
+// command itself if the recorder fails, and the command must not run twice.
 func (l *login) startCommand(p program, fds ...int) (pid int, err error) {
 	l.hasRun.Store(true)
 	tellLauncher(stateStarting, 0)

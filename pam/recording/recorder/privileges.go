@@ -11,9 +11,9 @@ import (
 // account is the unprivileged account that relays sudo's streams. Installing pim-ssh's package creates it.
 const account = "pim-record"
 
-// dropPrivileges permanently gives up root before any data is relayed. sudo's caller chose the descriptors, and it
-// matters who uses them: a socket tells its peer the writer's real uid, and a write by root preserves a setuid bit and
-// ignores quotas.
+// dropPrivileges permanently gives up root before any data is relayed. sudo's caller chose the descriptors that we
+// write to, and could abuse writes made as root. For example, a socket's peer would see root as the sender, and a file
+// would keep its setuid bit and ignore disk quotas.
 //
 // An upgrade installs this program before it creates the account. Until then, the ids of the account "nobody" are used.
 func dropPrivileges() error {

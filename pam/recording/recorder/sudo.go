@@ -29,8 +29,9 @@ type run struct {
 	failures chan error // I/O errors that the command cannot see, because it uses the pipes
 }
 
-// recordSudo records the run of the sudo that started this process, and returns an exit code when nobody can write to its
-// streams any more. starter is a socket to pam_pim.so inside sudo. pam/module/recorder.c describes the messages.
+// recordSudo records the sudo run that started this process. It returns an exit code once every process has closed the
+// run's output streams. It talks to pam_pim.so inside sudo over the descriptor named starter; pam/module/recorder.c
+// describes the messages.
 func recordSudo(o options) int {
 	// Signals that end the command must not end the recorder, which still has to pass on the command's final output.
 	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
@@ -49,7 +50,8 @@ func recordSudo(o options) int {
 	return 0
 }
 
-// joinSudo begins the recording, and puts the recorder between sudo and its streams. An error means that sudo is unchanged.
+// joinSudo begins the recording, and makes sudo replace its streams with pipes to the recorder. If it returns an error,
+// sudo still has its original streams.
 func joinSudo(o options, pid int) (*run, error) {
 	log := takeLog(pid)
 	sudo, errProcess := readProcess(pid)

@@ -14,9 +14,9 @@ import (
 // logsDir is where the sudoers file of a recorded grant has sudo make a directory for each run's I/O log.
 const logsDir = "/run/pim-ssh/iolog"
 
-// sudoLog is the I/O log that sudo has opened but not yet written to. sudo controls the terminal, so terminal output is
-// recorded through this log. The log's files are replaced by pipes, so nothing is stored on disk and sudo waits for a
-// slow recorder.
+// sudoLog is the I/O log that sudo has opened but not yet written to. sudo controls the terminal, so this log is the
+// recorder's source of terminal output. The recorder swaps the log's files for pipes to itself. Nothing is then stored
+// on disk, and sudo blocks if the recorder falls behind.
 type sudoLog struct {
 	info iolog.Info
 	fds  map[string]int // sudo's descriptors, by the name of the file

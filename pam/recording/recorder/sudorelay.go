@@ -25,7 +25,8 @@ func (r *run) relay() {
 
 	if r.await(drained, nil) {
 		r.settleInput()
-		// sudo's monitor process has the pipes too, and exits a moment after the command.
+		// Wait briefly for the pipes to close. sudo's monitor process holds them open too, and exits a moment after the
+		// command.
 		if r.await(done, time.After(100*time.Millisecond)) {
 			r.close()
 			r.answer(nil)

@@ -51,9 +51,10 @@ func (r *run) pipeStreams(isTransfer bool) error {
 	return nil
 }
 
-// inspect reports whether a standard descriptor must be replaced by a pipe to be recorded. Terminal output needs a pipe
-// only if the terminal is not sudo's controlling terminal, as after setsid. Terminal input never does, because
-// keystrokes are not recorded.
+// inspect reports whether a standard descriptor must be replaced by a pipe to be recorded.
+//
+// Output to sudo's controlling terminal needs no pipe, because it is recorded through sudo's I/O log. Output to any
+// other terminal does, for example after setsid. Input from a terminal never does, because keystrokes are not recorded.
 func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
 	if err != nil {
@@ -75,7 +76,8 @@ func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 	return file, !isNull && fileType != unix.S_IFDIR && flags&unix.O_ACCMODE != wrongWay
 }
 
-// pipeOutput makes a pipe to replace a descriptor of sudo.
+// pipeOutput creates a pipe that sudo will use instead of one of its output descriptors. It adds a stream that records
+// the pipe's data and forwards it to the given destination.
 func (r *run) pipeOutput(replaced, to int, record func([]byte)) error {
 	p, err := newPipe()
 	r.swaps[replaced] = p.write

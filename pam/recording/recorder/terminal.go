@@ -14,8 +14,9 @@ import (
 	"pim-ssh/broker/recording"
 )
 
-// terminal is the pseudo-terminal that the command gets in place of sshd's, which is the recorder's standard input and
-// output. The recorder keeps the slave open, so the master never reports a hang-up of its own.
+// terminal is a new pseudo-terminal for the command. The recorder relays between it and sshd's terminal, which is the
+// recorder's standard input and output. The recorder keeps the slave side open, so that the master side reports no
+// hang-up when the command closes the terminal.
 type terminal struct {
 	master, slave int
 	name          string
@@ -62,13 +63,14 @@ func (t *terminal) copySize() (columns, rows int) {
 	return int(size.Col), int(size.Row)
 }
 
-// makeRaw leaves all editing, echo and signals to the command's terminal. It returns the lines that were typed ahead.
-// They must be read before the change, which would turn each Ctrl-D among them into a NUL.
+// makeRaw puts sshd's terminal into raw mode, so that only the command's terminal handles line editing, echo and
+// signals. It first reads the lines that the user has already typed, and returns them. Switching to raw mode would turn
+// each Ctrl-D in those lines into a NUL.
 func (t *terminal) makeRaw() (typed []byte) {
 	if t.modes.Lflag&unix.ICANON != 0 {
 		lines := *t.modes
 		lines.Lflag &^= unix.ECHO | unix.ISIG
-		lines.Cc = [len(lines.Cc)]uint8{} // from here on only a newline is special
+		lines.Cc = [len(lines.Cc)]uint8{} // disable all control characters, such as Ctrl-D, for further input
 		_ = unix.IoctlSetTermios(stdin, unix.TCSETS, &lines)
 		line := make([]byte, 4096)
 		for len(typed) < bufferSize && poll(stdin, unix.POLLIN, 0) == unix.POLLIN {

@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// transfer is the server side of a file transfer. Its standard input and output are not recorded, so it must be the
-// system's own program, with arguments that cannot make it hand those streams to another program.
+// transfer is a program that serves a file transfer, such as sftp-server. Its standard input and output are not
+// recorded, so it could be abused to evade recording. It must therefore be the copy that the system installed, and have
+// no arguments that could make it hand those streams to another program.
 type transfer struct {
 	kind string // scp, sftp, rsync or git
 	program
@@ -22,7 +23,8 @@ var programDirs = []string{"/usr/local/bin", "/usr/bin", "/bin"}
 // internalSFTP is part of sshd, and cannot run under a forced command. sftp-server is the same code.
 const internalSFTP = "internal-sftp"
 
-// transferInCommand returns the transfer that a command line looks like, before the shell expands its words.
+// transferInCommand reports whether a command line looks like a file transfer, and returns the transfer. The result is
+// preliminary, because the shell has not expanded the command yet.
 func transferInCommand(command string) (transfer, bool) {
 	words, simple := splitWords(command)
 	if !simple {
@@ -31,7 +33,8 @@ func transferInCommand(command string) (transfer, bool) {
 	return transferIn(words)
 }
 
-// transferIn returns the transfer that these words run, by itself or through sudo.
+// transferIn reports whether a command and its arguments start a file transfer, directly or through sudo, and returns
+// the transfer.
 func transferIn(words []string) (transfer, bool) {
 	if len(words) == 0 {
 		return transfer{}, false

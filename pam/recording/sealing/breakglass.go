@@ -14,8 +14,9 @@ import (
 	"pim-ssh/pam/recording/iolog"
 )
 
-// Break-glass works without the agent, so sudo writes its logs to the host's disk, where they stay. Each log becomes
-// one recording. A full queue causes no gap, because the rest of the log is read later.
+// Break-glass must work without the agent, so sudo writes its I/O logs to the host's disk, where they stay. This file
+// turns each log into one recording. If the queue of chunks is full, nothing is lost, because the rest of the log can
+// be read later.
 
 // maxPerPoll is how many bytes of one log are read between two ticks.
 const maxPerPoll = 4 << 20
@@ -28,7 +29,7 @@ func (s *Sealer) BreakglassLogs(entry uint64, dirs []string, isOver bool) {
 	if s.broken.Load() != nil {
 		return
 	}
-	// The caller does not mention a finished session again, so its end must be synced to survive a crash.
+	// Sync the journal now. We are told only once that a session is over, so that fact must survive a crash.
 	if err := syncFiles(s.noteLogs(entry, dirs, isOver)); err != nil {
 		s.logRarely("cannot sync recordings to disk", err)
 	}

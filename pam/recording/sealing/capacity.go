@@ -22,8 +22,8 @@ type limits struct {
 
 var defaultLimits = limits{spool: 256 << 20, keepFree: 32 << 20, recordings: 32768, streams: 1024, buffered: 16 << 20}
 
-// shares divides a limit among grants. No grant may use more than remains free, so the first gets at most half, the
-// second half of the rest, and there is always some left for a new grant.
+// shares divides a limited resource among grants. A grant may use only as much as it leaves free. For example, the
+// first grant can take half, and a second grant can then take a quarter. So some is always left for a new grant.
 type shares struct {
 	mu      sync.Mutex // guards the fields; never held during a write
 	total   int64
@@ -56,7 +56,7 @@ func (s *shares) used() int64 {
 	return s.total
 }
 
-// Why something is not recorded.
+// Reasons why a recording, or a part of it, cannot be stored.
 var (
 	errSpoolFull = errors.New("the queue of recordings waiting for the brokers is full")
 	errDiskFull  = errors.New("the disk that holds the queue of recordings is full")
@@ -105,14 +105,16 @@ func (s *Sealer) checkStart(grant broker.GrantID) error {
 	return s.checkCapacity(grant, s.limits.spool/256, false)
 }
 
-// checkCapacity returns an error if there is no space for a chunk of the given size. isSmall marks a final chunk
-// without recorded data, which may exceed the limits slightly so that a recording can still end with a gap.
+// checkCapacity returns an error if there is no space for a chunk of the given size. Set isSmall for a final chunk
+// without recorded data. Such a chunk may exceed the limits slightly, so that a recording can still be closed with a
+// note that data is missing.
 func (s *Sealer) checkCapacity(grant broker.GrantID, size int64, isSmall bool) error {
 	limit := s.limits.spool
 	if isSmall {
 		limit += limit / 16
 	}
-	// Check the journal's size too, because a few unsent chunks can prevent many segments from being deleted.
+	// Limit the size of the journal's files too. A file is deleted only once all its chunks are sent, so a few unsent
+	// chunks can keep much more on disk.
 	if !s.spooled.fits(grant, size, limit) || s.journal.size.Load() >= 2*limit {
 		return errSpoolFull
 	}

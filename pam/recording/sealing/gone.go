@@ -10,8 +10,11 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A recorder sends an End event whenever it can, even after a hang-up or SIGTERM. A recording without an End event has
-// a gap, unless the end of a grant killed the whole session. The caller of each function in this file holds Sealer.mu.
+// This file handles recorders that disappear. A recorder sends an End event whenever it can, even after a hang-up or
+// SIGTERM. Without that event, part of the session may be unrecorded, so the recording is marked as having a gap. The
+// exception is when ending a grant killed the recorder together with its session.
+//
+// The caller of each function in this file holds Sealer.mu.
 
 // returnWait is how long a recorder may take to connect to a new agent.
 const returnWait = 45 * time.Second
@@ -33,8 +36,8 @@ func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
 	s.abort(c, errRecorderGone.Error(), true)
 }
 
-// endedEarly reports whether a grant was ended before its expiry. Expiry does not explain a missing End, because the
-// session then gets a hang-up first, or is extended.
+// endedEarly reports whether a grant was ended before its expiry, as by a revocation. That can kill a recorder before
+// it sends its End event. Normal expiry does not, because the session then gets a hang-up first, or is extended.
 func (s *Sealer) endedEarly(stem broker.Stem) bool {
 	g, _ := s.c.Host.Lookup(stem)
 	return g.EndedEarly()

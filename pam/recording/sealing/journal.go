@@ -162,7 +162,8 @@ func (j *journal) unsynced() (paths []string) {
 	return paths
 }
 
-// takeUnsynced is like unsynced, but marks the segments as synced. The caller must handle a failed sync.
+// takeUnsynced returns the paths that need an fsync, and marks them as synced in advance. They are not returned again,
+// so the caller must sync them and handle any failure.
 func (j *journal) takeUnsynced() []string {
 	paths := j.unsynced()
 	for _, s := range j.segments {
@@ -183,8 +184,9 @@ func syncFiles(paths []string) (all error) {
 	return all
 }
 
-// needsCheckpoint reports whether a checkpoint would allow a segment to be deleted. The open segment is considered only
-// if the host is idle, to avoid writing a checkpoint after every chunk.
+// needsCheckpoint reports whether writing a checkpoint would allow a journal file (segment) to be deleted. It ignores
+// the segment that is still being appended to unless isIdle is set, because otherwise every sent chunk would cause a
+// checkpoint.
 func (j *journal) needsCheckpoint(isIdle bool) bool {
 	closed := j.segments
 	if j.open != nil && !isIdle {

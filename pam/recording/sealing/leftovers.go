@@ -10,9 +10,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A process can outlive the recorder that it was started under, as mosh-server, a detached tmux and a nohup job do. Such
-// a leftover stays in its session's cgroup, so the agent looks there before it reports the last hash of a recording. It
-// counts leftovers as a gap of that recording. If recording is required, a leftover that has a terminal ends the session.
+// A process can keep running after its recorder has exited, as mosh-server, a detached tmux and a nohup job do. We call
+// such a process a leftover. It stays in its session's cgroup, so the agent looks there before it reports a recording's
+// final hash. If it finds leftovers, it marks the recording as having a gap. If recording is required and a leftover
+// has a terminal, the agent also ends the session.
 
 // How long after the end of a recording its processes may take to exit.
 const (
@@ -31,17 +32,18 @@ type recorders struct {
 // leftover is a process that no recorder sees.
 type leftover struct {
 	system.Stat
-	oldest uint64 // start time of the process's oldest ancestor that is also a leftover, or else its own
+	oldest uint64 // the start time of the topmost process in this tree of leftovers, which may be this process
 }
 
 // hasTerminal is true for the leader of a terminal's session. A job that only inherited a terminal does not count.
 func (l leftover) hasTerminal() bool { return l.Terminal != 0 && l.Session == l.PID }
 
-// awaitsLeftoverCheck reports whether the last anchor of a recording must wait for checkLeftovers.
+// awaitsLeftoverCheck reports whether a recording has ended, but has not been checked yet for processes that outlived
+// its recorder. Its final hash is not reported until then.
 func (c *chain) awaitsLeftoverCheck() bool { return c.IsComplete && !c.isChecked && !c.Anchored.Last }
 
-// watchRunningSessions makes the next tick check the sessions that were running when the agent started. They may have
-// left terminals behind while it was down.
+// watchRunningSessions schedules a check for unrecorded processes in the sessions that were already running when the
+// agent started. A program such as tmux may have outlived its recorder while the agent was down.
 func (s *Sealer) watchRunningSessions() {
 	for _, session := range s.agent.Sessions() {
 		if session.Record != policy.RecordNone && session.Unrecorded == "" {
@@ -117,11 +119,14 @@ func (s *Sealer) recordersToCheck() map[uint64]*recorders {
 }
 
 // leftoversIn returns the processes of a session that descend neither from an active recorder nor from the session's
-// sshd or sudo. A login's recorder adopts its orphans, so this works for several commands on one connection.
+// sshd or sudo.
+//
+// One SSH connection can run several commands, each with its own recorder. Ancestry still shows which recorder covers a
+// process, because orphans are reparented to their recorder.
 func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (left []leftover) {
 	for _, isOpen := range r.open {
-		// A sudo session has a single recorder, which is not the command's ancestor. While that recorder runs, no
-		// process is a leftover.
+		// Under sudo, the recorder is not an ancestor of the command, so the check below would not work. But a sudo
+		// session has only one recorder, which covers every process for as long as it runs.
 		if isOpen && session.Caller != "" {
 			return nil
 		}
@@ -150,8 +155,8 @@ func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (l
 	return left
 }
 
-// handleLeftovers counts the gaps of a session's recordings, and ends the session if it must. It reports whether the
-// session continues.
+// handleLeftovers adds a gap to each recording that left processes running. If recording is required and such a process
+// has a terminal, it also ends the session. It reports whether the session continues.
 func (s *Sealer) handleLeftovers(session system.Session, unchecked []*chain, left []leftover) (continues bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,9 +7,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// sshd can start a login that bypasses pim-record, for example through a line in the authorized_keys of the user's own
-// account. A login needs no recorder while it has only sshd processes, as with ssh -N. PAM modules also run programs,
-// so other processes count as a bypass only after recorderWait.
+// This file detects logins that bypass pim-record, for example through a line in the authorized_keys of the user's own
+// account. A login that has only sshd processes, as with ssh -N, needs no recorder. Any other process counts as a
+// bypass, but only after recorderWait, because PAM modules briefly run programs too.
 
 const bypassed = "the session is running programs, but sshd did not start a recorder"
 

@@ -98,8 +98,8 @@ func (s *Sealer) loadSegment(number uint64, name string, states map[statement.Re
 	return nil
 }
 
-// resume takes over a recording from the agent's previous run. mayBeOld means that a newer saved state may have been
-// lost.
+// resume takes over a recording from the agent's previous run. Set mayBeOld if the journal was damaged, so that st may
+// not be the recording's latest state.
 func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	host := s.c.Host.Snapshot()
 	c := &chain{state: st, taken: st.Have, since: s.c.Clock.Boot()}
@@ -114,7 +114,7 @@ func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	}
 	switch {
 	case c.Over:
-	case mayBeOld: // the next chunk number may already have been used
+	case mayBeOld: // End the recording, because continuing from an old state could use a chunk number twice.
 		c.Over = true
 		c.countGap("the host's queue of recordings was damaged")
 		s.note(c)
@@ -125,9 +125,9 @@ func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	}
 }
 
-// resumeForeign ends a recording from an earlier enrolment. The brokers accept no chunks signed by the old identity,
-// and the new identity does not vouch for them, so they stay on the host. If the host kept its name, an anchor reports
-// the gap.
+// resumeForeign ends a recording that began before this host was enrolled again with a new identity key. The brokers
+// refuse chunks signed with the old key, and we do not sign them again with the new one, so they stay on the host. If
+// the host kept its name, it reports to the audit log that the recording has a gap.
 func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	for _, p := range pieces {
 		if encoded, err := p.read(); err == nil {

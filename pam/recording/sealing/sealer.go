@@ -86,7 +86,7 @@ type Sealer struct {
 
 	// Only the goroutine that calls tick uses the fields below.
 	keepUntil   time.Duration // boottime until which finished recordings are kept for reconnecting recorders
-	anchorsFrom time.Duration // after an error, the boottime at which anchors may be tried again
+	anchorsFrom time.Duration // after an error, no recording hashes are reported until this boottime
 	syncFailed  bool
 
 	withLeftovers map[uint64]bool // the sessions in which processes may have outlived a recorder
@@ -120,7 +120,7 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 	s.reports = reports
 	socket := s.c.Socket
 	err := s.load()
-	if err != nil { // without the saved states, a chunk number could be used twice
+	if err != nil { // Disable recording. Without the saved states, we could sign two chunks with the same number.
 		s.c.Log.Error("cannot read the queue of recordings; sessions are not recorded until pim-hostd restarts", "error", err)
 		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its queue of recordings when it started: %w", err)))
 	}
@@ -183,7 +183,7 @@ func (s *Sealer) advance(c *chain) (more bool) {
 	}
 	if c.hasNews() {
 		if c.Header.Number == 0 && s.c.Clock.Boot()-c.since < tickPause/2 {
-			return true // wait, so that a short command needs only one chunk
+			return true // delay the first chunk, so that a short command fits into a single chunk
 		}
 		s.flushStream(c)
 	}

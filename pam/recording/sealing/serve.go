@@ -40,9 +40,10 @@ type stream struct {
 	stopped error  // why the agent accepts no more events
 }
 
-// serve accepts connections until ctx ends, and returns once their events are received. It identifies each peer before
-// reading from it. It never pauses for unknown peers, because any account could then fill the backlog in which
-// recorders wait.
+// serve accepts connections until ctx ends, and returns once their events are received.
+//
+// It identifies each peer before reading from it, and disconnects unknown peers at once. It does not slow down to
+// throttle them, because any account could then fill the listen backlog and keep recorders from connecting.
 func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	var streams sync.WaitGroup
@@ -144,7 +145,9 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		if errors.Is(err, protocol.ErrUnrecorded) {
 			s.withSession(st.session, func(e *session) {
 				e.missed = err.Error()
-				e.isHeard = e.isHeard || st.session.Record != policy.RecordRequired // avoids a second gap for this login
+				// If recording is optional, stop watching this login. Otherwise checkLogins would report the missing
+				// recorder a second time.
+				e.isHeard = e.isHeard || st.session.Record != policy.RecordRequired
 			})
 			s.wake.Set()
 		}
@@ -210,7 +213,8 @@ func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 	}
 }
 
-// attach finds or starts the recording of a recorder, and returns the number of events to acknowledge.
+// attach links a recorder's connection to its recording, which is created unless the recorder is reconnecting. It
+// returns the number of events that the recorder need not send again.
 func (s *Sealer) attach(st *stream) (have uint64, err error) {
 	var header recording.Header
 	s.withSession(st.session, func(e *session) {
@@ -223,7 +227,8 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 	hello := st.in.Hello
 	c := s.bySource[st.source()]
 	switch {
-	case c != nil && c.Over && c.IsComplete: // only the last acknowledgement was lost
+	// The recording is complete. The recorder has reconnected only because it missed the last acknowledgement.
+	case c != nil && c.Over && c.IsComplete:
 		st.chain = c
 		return c.Have, nil
 	case c == nil || c.Over:
@@ -258,8 +263,8 @@ func (c *chain) connect(st *stream) {
 
 func (st *stream) source() string { return st.session.Name() + " " + string(st.in.Hello.ID) }
 
-// begin starts a recording. The skipped argument is the number of the recorder's earlier events that it omits. The
-// caller holds mu.
+// begin starts a recording. If it starts in the middle of a session, skipped is the number of events that the recorder
+// sent earlier, which this recording will lack. The caller holds mu.
 func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) error {
 	st.chain = nil
 	st.skipped = skipped

@@ -28,7 +28,8 @@ const (
 const (
 	// recorderWait is how long the recorder of a sudo run has to connect.
 	recorderWait = 10 * time.Second
-	// sessionMemory is how long a session without a recorder is remembered. Its budgets are full again by then.
+	// sessionMemory is how long we keep a session's entry while no recorder is connected. By then the session's rate
+	// limiters have refilled, so dropping the entry gives it no extra allowance.
 	sessionMemory = 2 * time.Minute
 	// refusalPause is the minimum time between two reports of refused recorders in one session.
 	refusalPause = time.Minute
@@ -93,7 +94,9 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 		case opened.Unrecorded != "":
 		case opened.Caller != "":
 			e.awaitedBy = s.c.Clock.Boot() + recorderWait
-		default: // A login may never run a command, so watch it instead of setting a deadline for its recorder.
+		// A login that runs no command, such as ssh -N, never starts a recorder. So set no deadline, and let
+		// checkLogins watch for programs instead.
+		default:
 			e.isWatched = true
 		}
 	})
@@ -143,8 +146,9 @@ func (s *Sealer) checkSessions() (more bool) {
 	return more
 }
 
-// mayReportMissed reports whether there is capacity to report an unrecorded session. It allows a quarter more than the
-// limit on recordings, because that limit may be why the session was not recorded.
+// mayReportMissed reports whether there is capacity for the empty recording by which an unrecorded session is reported.
+// It may exceed the limit on recordings by a quarter. Otherwise a session that went unrecorded because of that limit
+// could not be reported either.
 func (s *Sealer) mayReportMissed(grant broker.GrantID) bool {
 	return s.recordings.fits(grant, 1, s.limits.recordings+s.limits.recordings/4)
 }

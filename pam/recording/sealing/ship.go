@@ -47,7 +47,8 @@ func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 	}
 }
 
-// nextPieces returns the first unsent chunk of each recording whose turn it is.
+// nextPieces returns the chunks to send next. It takes the oldest unsent chunk from each recording at the front of the
+// round-robin queue, up to the given number.
 func (s *Sealer) nextPieces(most int) (pieces []*piece) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

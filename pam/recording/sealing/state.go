@@ -18,8 +18,9 @@ type state struct {
 	Signer statement.Key    `json:"signer"`          // the host's identity when the recording began
 
 	// Identifies the recorder or log that supplies the events; empty if there is neither.
-	Source   string         `json:"source,omitzero"`
-	Have     uint64         `json:"have,omitzero"` // how many of the source's events are sealed, or part of a gap
+	Source string `json:"source,omitzero"`
+	// The number of events from Source that are dealt with: either stored in a chunk, or dropped and noted as a gap.
+	Have     uint64         `json:"have,omitzero"`
 	Boot     string         `json:"boot,omitzero"`
 	Session  uint64         `json:"session,omitzero"`
 	Recorder system.Process `json:"recorder,omitzero"`

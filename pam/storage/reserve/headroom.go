@@ -46,8 +46,8 @@ func (h *Headroom) inodeFile(n int) string { return filepath.Join(h.dir, "inodes
 // Use runs a task that grants need, with enough free space if the reserve can provide it.
 func (h *Headroom) Use(task func() error) error { return h.run(task, false) }
 
-// UseSpare is Use for a periodic task. It leaves half of the reserve alone, because a program that keeps filling the
-// file system may take whatever is freed.
+// UseSpare is like Use, but never frees the last half of the reserve. It is for periodic tasks. A program that keeps
+// filling the file system takes whatever is freed, so such tasks would otherwise drain the whole reserve.
 func (h *Headroom) UseSpare(task func() error) error { return h.run(task, true) }
 
 func (h *Headroom) run(task func() error, keepHalf bool) error {
@@ -93,8 +93,8 @@ func (h *Headroom) release(keepHalf bool) {
 	}
 }
 
-// Refill restores the reserve as far as free space allows, unless a task is running. Check reports if too little is
-// left.
+// Refill grows the reserve back to its full size, as far as free space allows. It does nothing while a task is running.
+// It returns no error; call Check to find out whether the reserve is too small.
 func (h *Headroom) Refill() {
 	if h == nil {
 		return
@@ -118,8 +118,8 @@ func (h *Headroom) Refill() {
 	}
 }
 
-// Check returns why a task could not write its files, even with the reserve: an error that matches unix.EROFS or
-// unix.ENOSPC, or that of statfs.
+// Check returns an error if a task could not write its files now, even by using the reserve. The error matches
+// unix.EROFS or unix.ENOSPC, unless statfs itself failed.
 func (h *Headroom) Check() error {
 	if h == nil {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// listKind is the kind of item in a list. Its value is the Item key for an alias of that kind.
+// listKind says whether a sudoers list holds users, hosts, target accounts or commands. Its value is also the key under
+// which a sudoers.Item names an alias, as in {"useralias": "ADMINS"}.
 type listKind string
 
 const (
@@ -77,8 +78,8 @@ func (r *reader) expand(list []sudoers.Item, kind listKind, within []string) []s
 	return all
 }
 
-// asGroups converts user names and uids to group names and gids, because one alias can be used for both accounts and
-// groups.
+// asGroups relabels the user names and uids in a list as group names and gids. The members of a Runas_Alias are parsed
+// as users, but they mean groups if the alias is used after the colon in (users:groups).
 func asGroups(list []sudoers.Item) []sudoers.Item {
 	for i, item := range list {
 		list[i] = sudoers.Item{}

@@ -41,8 +41,9 @@ type Source struct {
 	Changed time.Time
 }
 
-// Read reads a file and its includes. Paths are below root, and hostname is what %h stands for in them. If a file
-// cannot be read, it returns the rest with an error.
+// Read parses a sudoers file and its includes. It prefixes every path with the root argument, and replaces %h in
+// included paths with the short hostname. If an included file cannot be read, it returns everything else together with
+// an error.
 func Read(root, hostname, path string) (Sudoers, error) {
 	short, _, _ := strings.Cut(hostname, ".")
 	r := &reader{root: root, host: short, aliases: map[alias][]sudoers.Item{}}

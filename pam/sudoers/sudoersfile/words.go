@@ -30,9 +30,11 @@ var (
 	argument      = token(`(?:\\[*?\[\]!^:\\,=#]|\\[ \t]+[^ \t\r\n\\]|[^#\\:, \t\r\n])+`)
 	digestWord    = token(`(sha224|sha256|sha384|sha512)[ \t]*:[ \t]*([A-Za-z0-9+/=]{38,128})`)
 
-	inQuotes   = regexp.MustCompile(continuation + `[ \t]*|\\"`)
-	inWord     = regexp.MustCompile(`\\x[0-9a-fA-F]{2}|\\.`)
-	inProgram  = regexp.MustCompile(`\\([,:=#])`) // blanks stay escaped, or they would seem to start an argument
+	inQuotes = regexp.MustCompile(continuation + `[ \t]*|\\"`)
+	inWord   = regexp.MustCompile(`\\x[0-9a-fA-F]{2}|\\.`)
+	// The escapes to resolve in a program's path. An escaped space stays escaped, or it would look like the start of an
+	// argument.
+	inProgram  = regexp.MustCompile(`\\([,:=#])`)
 	inArgument = regexp.MustCompile(`\\([,:=#\\ \t])`)
 )
 

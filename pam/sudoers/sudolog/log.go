@@ -33,9 +33,11 @@ type Log struct {
 // maxTaken is how many bytes of sudo's log are read at once. The rest is dropped, and Take returns how much that was.
 const maxTaken = 16 << 20
 
-// Take moves what sudo wrote from its log to the file Taken, and returns it. It returns the same text again until
-// RemoveTaken is called, also after the agent was killed. A sudo that writes at this moment holds the lock: the next
-// call finds what it wrote. lost counts the bytes beyond maxTaken, which are dropped.
+// Take moves the content of sudo's log to the file l.Taken, and returns it. Until RemoveTaken is called, it returns
+// that same text again, even after a restart of the agent.
+//
+// If sudo has the log locked, Take returns nothing, and a later call gets the text. Bytes beyond maxTaken are dropped,
+// and counted in the second result.
 func (l Log) Take() (text []byte, lost int64, err error) {
 	switch text, err = os.ReadFile(l.Taken); {
 	case err == nil:
@@ -147,9 +149,11 @@ type jsonTime struct {
 
 func (t jsonTime) time() time.Time { return time.Unix(t.Seconds, t.Nanoseconds) }
 
-// Parse reads the entries of sudo's log. Before 1.9.17 sudo writes one object whose names repeat, and since then
-// an object for each entry. Parse skips warnings and unknown kinds of entries. When it meets text that it cannot
-// parse, it returns the entries before that together with an error.
+// Parse reads the entries of sudo's log. Before 1.9.17, the log is a single JSON object with duplicate keys, such as
+// "accept". Later versions write a separate object for each entry.
+//
+// Parse skips warnings and unknown kinds of entries. At invalid text, it returns the entries so far together with an
+// error.
 func Parse(text []byte) ([]Entry, error) {
 	d := jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	var entries []Entry
@@ -177,9 +181,11 @@ func Parse(text []byte) ([]Entry, error) {
 	}
 }
 
-// isFault reports whether an alert is about a fault of the host, such as an I/O log that cannot be written, after which
-// sudo runs the command anyway. Other alerts are sudo's only entry for a refusal. The caller can choose how a reason ends,
-// so only its start counts: "unable to", or the path of a file.
+// isFault tells apart the two kinds of "alert" entries in sudo's log. It returns true for a problem on the host, such
+// as an unwritable I/O log, after which sudo still runs the command. Any other alert is a refusal that sudo logs in no
+// other way.
+//
+// It looks only at the start of the reason, because the end can contain text that sudo's caller chose.
 func isFault(reason string) bool {
 	return strings.HasPrefix(reason, "unable to ") || strings.HasPrefix(reason, "/")
 }
@@ -204,8 +210,11 @@ func (e jsonEntry) entry(ran bool) Entry {
 		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00", Terminal: e.TTY, SudoCommand: inherited}
 }
 
-// IsSubCommandOf reports whether e is a log_subcmds entry for a program that run started. sudo 1.9.13 gives both
-// entries the same start time. With 1.9.16 the only link is the environment, which a sub-command may have cleared.
+// IsSubCommandOf reports whether e is a program that was started by the given sudo run. sudo logs such programs if
+// log_subcmds is set.
+//
+// sudo 1.9.13 gives both entries the same start time. With 1.9.16, we have to compare the inherited SUDO_COMMAND
+// variable instead. If the program has no such variable, it matches a run from the last minute.
 func (e Entry) IsSubCommandOf(run Entry) bool {
 	cleared := e.SudoCommand == "" && e.Logged.Sub(run.Logged) < time.Minute
 	inherits := run.SudoCommand != "" && (cleared || e.SudoCommand == run.SudoCommand)

@@ -17,7 +17,8 @@ const maxQuiet = 5 * time.Minute
 
 const events = unix.IN_ATTRIB | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE | unix.IN_DELETE_SELF | unix.IN_MOVE_SELF
 
-// writes are the additional events for a path given to Add. They are not watched on its parent directories.
+// writes are the inotify events for changes to a file's content. They are requested for the paths given to Add, but not
+// for those paths' parent directories.
 const writes = unix.IN_MODIFY | unix.IN_CLOSE_WRITE
 
 // localTypes are the file systems that change only through this kernel.
@@ -36,7 +37,8 @@ type Watch struct {
 	buffer     []byte         // the buffer for reading inotify events
 }
 
-// event is a watch descriptor and a name in its directory, or anyName.
+// event identifies the source of an inotify event: a watch descriptor, and a file name in the watched directory. The
+// name anyName matches every file.
 type event struct {
 	wd   int
 	name string

@@ -23,7 +23,8 @@ type Headroom struct {
 	Limit string // the file that has this limit; "" if none could be read
 }
 
-// Read returns this process's headroom: by the kernel's limits, and by those of its cgroup and the cgroups above it.
+// Read returns how many more processes and threads this process may start. It considers the kernel's global limits, and
+// the limits of its own cgroup and all parent cgroups.
 func Read() Headroom { return read("/") }
 
 func read(root string) Headroom {
@@ -85,7 +86,8 @@ func (p *Probe) IsExhausted() bool {
 	if time.Since(p.forkedAt) < probePause {
 		return false
 	}
-	// The child exits when it cannot enter the directory, so the kernel's audit log gets no execve.
+	// We only want to test fork. Give the child a working directory that does not exist, so that it exits before execve
+	// and adds nothing to the kernel's audit log.
 	const nowhere = "/proc/pim-ssh-no-directory"
 	if _, err := syscall.ForkExec(nowhere, nil, &syscall.ProcAttr{Dir: nowhere}); errors.Is(err, syscall.EAGAIN) {
 		return true

@@ -37,8 +37,9 @@ const maxIncludes = 16
 // Config is the lines of a configuration, with those of the files that it includes.
 type Config []Directive
 
-// ReadConfig reads a configuration in sshd's order. A value in a matching Match block overrides one outside, and the
-// first of several counts.
+// ReadConfig returns the directives of an sshd configuration and its includes, in the order in which sshd reads them.
+// The order matters because sshd uses the first value for a keyword, except that a Match block that applies overrides a
+// global value.
 func ReadConfig(file string) (Config, error) { return include(file, "", 0) }
 
 func include(file, match string, depth int) ([]Directive, error) {

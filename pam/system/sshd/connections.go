@@ -10,7 +10,8 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// Connection has the criteria of a connection that a Match can test.
+// Connection describes a hypothetical SSH connection, for evaluating Match blocks in sshd_config. It has the client's
+// host name and address, and the server's address and port.
 type Connection struct{ host, addr, laddr, lport string }
 
 func (c Connection) criteria(account string) string {
@@ -23,7 +24,8 @@ func Local() Connection { return Connection{"localhost", "127.0.0.1", "127.0.0.1
 // Remote returns a connection from the internet.
 func Remote() Connection { return Connection{"far.example", "203.0.113.7", "192.0.2.1", "22"} }
 
-// remoteConnections are tried as soon as any Match depends on the connection.
+// remoteConnections are example connections from a public, a private and an IPv6 address. They are checked if any Match
+// block depends on the connection.
 var remoteConnections = []Connection{Remote(), {"near.example", "10.1.2.3", "10.1.2.1", "22"},
 	{"six.example", "2001:db8::7", "2001:db8::1", "22"}}
 

@@ -69,8 +69,9 @@ type Listeners struct {
 // sameMoment is how long the list of sockets is cached, because two loops call Describe at each tick.
 const sameMoment = 20 * time.Millisecond
 
-// Describe returns the command lines of root's SSH servers, and where they and systemd listen. It searches
-// them only if the listening sockets changed.
+// Describe returns a summary that changes whenever the running SSH servers do. It has the options and listening
+// addresses of each server that runs as root, and the addresses at which systemd listens. It searches /proc again only
+// if the set of listening sockets has changed.
 func (s *Listeners) Describe() []string {
 	if time.Since(s.askedAt) < sameMoment {
 		return s.servers

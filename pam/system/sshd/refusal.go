@@ -57,8 +57,8 @@ func matchesPattern(pattern, name string) bool {
 	return is
 }
 
-// Origins returns connections from other machines, so that each Match that depends on the connection is tried with each
-// of its patterns, the negated ones too.
+// Origins returns example connections from other machines. There is one for each address, host or port pattern in a
+// Match line, including negated patterns, so that checking them all exercises every such pattern.
 func (all Config) Origins() []Connection {
 	var from []Connection
 	add := func(c Connection) {
@@ -87,7 +87,7 @@ func (all Config) Origins() []Connection {
 
 	return slices.DeleteFunc(from, func(c Connection) bool {
 		_, err := netip.ParseAddr(c.addr)
-		return err != nil // no real connection has an invalid address
+		return err != nil // drop an example whose pattern could not be turned into a valid IP address
 	})
 }
 

@@ -27,7 +27,7 @@ type Other struct{ Name, PID string }
 type Found struct {
 	Servers      []Server // the default sshd, running sshds and those of systemd services, without duplicates
 	Others       []Other
-	ProcessesErr error // why running servers may be missing
+	ProcessesErr error // the error from searching the running processes; if set, the lists may be incomplete
 	ServicesErr  error // why the servers of systemd services may be missing
 }
 
@@ -56,9 +56,10 @@ type runningServer struct {
 	words []string
 }
 
-// runningServers returns the SSH servers that run as root on this machine. It ignores containers. It also ignores other
-// users' servers, which give access only to their own account, and which anybody could otherwise start to block
-// enforcement.
+// runningServers returns the SSH servers that run as root on this machine, outside containers.
+//
+// A server that an ordinary user runs gives access only to that user's account, and is ignored. Otherwise any user
+// could start one to keep the host from enforcing grants.
 func runningServers() (found []runningServer, others []Other, err error) {
 	programs, _ := filepath.Glob("/proc/[0-9]*/exe") // the pattern is valid
 	here, err := os.Readlink("/proc/self/ns/pid")
@@ -117,9 +118,9 @@ func serverWords(cmdline []byte) []string {
 	return strings.Fields(words)
 }
 
-// rejoin restores arguments that contain spaces, which a process title splits into words, by comparing with the
-// services' command lines. Such an argument may contain words that look like options, as in -o "AuthorizedKeysCommand
-// /keys -f %f".
+// rejoin repairs a command line that was read from a process title, where an argument with spaces falls apart into
+// several words. It joins words again if they equal one argument of a systemd service. Otherwise the -f in -o
+// "AuthorizedKeysCommand /keys -f %f" would look like an option of sshd.
 func rejoin(title []string, services [][]string) []string {
 	title = slices.Clone(title)
 	arguments := slices.Concat(services...)
@@ -135,8 +136,9 @@ func rejoin(title []string, services [][]string) []string {
 	return title
 }
 
-// services returns the command lines of sshd in systemd's services, running or not. If no other unit names an sshd, it
-// asks only for the system's own service, because asking for all takes twenty times as long.
+// services returns the sshd command lines of all systemd services, running or not. Querying every service is twenty
+// times slower than querying one. So if no other unit file mentions sshd, it queries only the distribution's SSH
+// service.
 func services(ctx context.Context, platform configfiles.Platform) ([][]string, error) {
 	if !units.SystemdRuns() {
 		return nil, nil
@@ -167,8 +169,8 @@ func services(ctx context.Context, platform configfiles.Platform) ([][]string, e
 
 var idPattern = regexp.MustCompile(`(?m)^Id=(.+)$`)
 
-// onlyPackagedSSHD reports whether only the units of OpenSSH's package name an sshd. It returns false if it cannot
-// read a unit.
+// onlyPackagedSSHD reports whether no unit file in dirs mentions sshd, apart from those that the OpenSSH package
+// installed. It returns false if it cannot read a unit file.
 func onlyPackagedSSHD(platform configfiles.Platform, dirs []string) bool {
 	for _, dir := range dirs {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -243,8 +245,8 @@ func configOptions(words []string) []string {
 			value = words[i]
 		}
 
-		// A process title has no quotes. sshd accepts no positional arguments, so the following words belong to this
-		// -o.
+		// A process title has no quotes, so -o "Port 22" appears as three words. sshd takes no positional arguments, so
+		// every word up to the next option must be part of the value.
 		for letters[at] == 'o' && i+1 < len(words) && strings.IndexAny(words[i+1], "-$") != 0 {
 			i++
 			value += " " + words[i]

@@ -16,7 +16,7 @@ const (
 	tcpDiagGetSock = 18
 	diagRequest    = 16 + 60 // a header and an inet_diag_req
 	diagStates     = 16 + 52 // offset of the mask of TCP states in the request
-	stateListen    = 1 << 10 // TCP_LISTEN as a bit in that mask
+	stateListen    = 1 << 10 // the bit for TCP_LISTEN in the mask of TCP states
 	// Offsets of the socket's port, address and inode in an inet_diag_msg, and its size.
 	diagPort, diagAddress, diagInode, diagEnd = 4, 8, 68, 72
 )
@@ -39,7 +39,7 @@ func listening() ([]socket, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("sock_diag", err)
 	}
-	// The kernel returns sockets in the order of its table, so sort them.
+	// Sort the sockets so that callers can compare two lists. The kernel's order is arbitrary.
 	slices.SortFunc(all, func(a, b socket) int { return cmp.Compare(a.inode, b.inode) })
 	return all, nil
 }

@@ -25,7 +25,7 @@ type Manager struct {
 // InUse reports whether the manager runs services, now or at boot.
 func (m Manager) InUse() bool { return m.atBoot || len(m.services) > 0 }
 
-// String says why the manager matters.
+// String describes what the user manager is used for, as part of a sentence: "starts its services at boot".
 func (m Manager) String() string {
 	const most = 5
 	switch n := len(m.services); {
@@ -90,8 +90,8 @@ func runningServices(cgroup string) []string {
 	return found
 }
 
-// ManagerRuns reports whether a user manager's unit has processes. It only reads files, because every check calls it
-// for every grant-only account.
+// ManagerRuns reports whether a user manager's unit has processes. It reads cgroup files instead of asking systemd,
+// because it must be cheap: each check of the host calls it for every account that requires a grant.
 func ManagerRuns(unit string) bool {
 	dir := managerCgroup(unit)
 	return dir != "" && isPopulated(dir)

@@ -18,13 +18,14 @@ const (
 
 // rival tracks another running machine that has this host's identity.
 type rival struct {
-	isGone  bool          // no other machine has this identity, or that machine has been silent for long enough
+	isGone  bool          // this machine may use the identity: there is no rival, or the rival has been silent for long enough
 	streams int           // how many times ClaimIdentity found the other machine's stream open
 	seenAt  time.Duration // boottime at which the other machine's stream was last found open
 }
 
-// waitUntilUnique returns when no other running machine has this identity. It asks the brokers before this agent's
-// first stream, so the machine that ran first stays the host.
+// waitUntilUnique blocks while the brokers say that another machine, such as the original of a cloned VM, is connected
+// with this host's identity. The check is made only before an agent's first stream. So the machine that was already
+// connected keeps working, and the newcomer waits.
 func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) error {
 	for r := &f.rival; !r.isGone; {
 		inUse, err := client.ClaimIdentity(ctx)

@@ -57,13 +57,14 @@ type connection struct {
 	dial     chan struct{} // closed to trigger an immediate connection attempt; nil before the first attempt
 	asked    bool          // the dial channel is already closed
 	settled  chan struct{} // closed when an attempt syncs or fails; nil if nobody is waiting
-	nextDial time.Duration // boottime at which the rate limit on extra connection attempts is fully refilled
+	nextDial time.Duration // the state of the rate limit on dialNow: the boottime at which a full burst of attempts is allowed again
 }
 
-// CatchUp is called before the host refuses a user, whose grant it may have missed for lack of a working stream. In
-// that case it dials at once, and waits until the host has the brokers' list of grants, the attempt fails, or ctx ends.
-// It also waits for identity provider keys that a grant proof needs. It reports whether the list or keys have just
-// arrived.
+// CatchUp is called before the host refuses a user, in case the host has missed that user's grant. It reports whether
+// new data has just arrived, so that the caller should check again.
+//
+// If there is no working stream, it connects to a broker at once. It then waits until the list of grants arrives, the
+// attempt fails, or ctx ends. It also waits for any identity provider keys that a grant proof needs.
 func (f *Follower) CatchUp(ctx context.Context) bool {
 	hasList := f.awaitList(ctx)
 	return f.awaitKeys(ctx) || hasList
@@ -128,7 +129,7 @@ func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 
 	c.synced = true
 	c.failure = nil
-	if c.asked { // this stream satisfies the pending request to dial
+	if c.asked { // dialNow asked for a new connection, but this one works now, so cancel that request
 		c.dial = make(chan struct{})
 		c.asked = false
 	}
@@ -187,7 +188,8 @@ func refusalIn(err error) *broker.Error {
 	return refusal
 }
 
-// disconnected returns a finding while this host would not hear of a new grant or a revocation.
+// disconnected returns a finding if the host has no working connection to a broker, and so would miss new grants and
+// revocations.
 func (f *Follower) disconnected() []finding.Finding {
 	c := &f.connection
 	c.mu.Lock()

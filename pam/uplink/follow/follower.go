@@ -36,7 +36,8 @@ type Reports interface {
 	Send(ctx context.Context, submit func(context.Context, statement.Proof) error)
 	// HasWaiting reports whether any saved report is waiting for a broker.
 	HasWaiting() bool
-	// LastNumber returns the number that the audit log must have reached once no report is waiting.
+	// LastNumber returns this host's highest report sequence number so far. Once the queue is empty, the audit log
+	// should have the host's reports up to this number.
 	LastNumber() uint64
 }
 
@@ -135,7 +136,7 @@ func (f *Follower) follow(ctx context.Context) {
 		}
 
 		f.regainContact(ctx, err)
-		if f.position != before { // a broker sent something: the next attempt comes soon
+		if f.position != before { // the stream delivered updates before it broke, so reset the backoff
 			pauses.Reset()
 		}
 		if why := fmt.Sprint(err, causeOf(err)); why != logged || f.clock.Boot() > logAgainAt {
@@ -159,8 +160,9 @@ func causeOf(err error) error {
 	return refusal.Err
 }
 
-// proveTimeout limits how long the audit log is read before a stream is opened. It includes queueing behind other hosts
-// for a TLS handshake, since a host that gave up sooner would need two more handshakes.
+// proveTimeout limits the check of the broker's audit log that precedes a new stream. It is long enough to wait behind
+// other hosts for a TLS handshake at a busy broker. Giving up sooner would only add load, because the host would then
+// need two more handshakes.
 const proveTimeout = watch.DeadAfter
 
 func (f *Follower) route(chain policy.Chain) link.Route {
@@ -237,7 +239,9 @@ func (f *Follower) followOnce(ctx context.Context) error {
 			if !maps.Equal(route.Brokers, now.Current().Brokers) {
 				return errPolicyChanged
 			}
-			chain = now // the stream stays open, or every revision would make all hosts reconnect at once
+			// The brokers are unchanged, so keep the stream open. Otherwise every revision would make all hosts
+			// reconnect at once.
+			chain = now
 			f.connected.Set()
 		}
 	}
@@ -254,14 +258,15 @@ func (f *Follower) prepareNextStream(why error) {
 	}
 }
 
-// The rate limit for a broker's frames. The list of active grants fits into the burst, and revocations never come this
-// fast.
+// The rate limit on messages (frames) from a broker. An honest broker never reaches it: the initial list of active
+// grants fits into the burst, and revocations arrive more slowly than this.
 const (
 	frameBurst      = 4096
 	framesPerSecond = 50
 )
 
-// frameLimiter limits how many frames of a broker are handled, by the boottime clock.
+// frameLimiter limits the rate at which the host handles messages (frames) from a broker. It measures time with the
+// boottime clock.
 type frameLimiter struct {
 	clock  clock.Clock
 	bucket *rate.Limiter
@@ -271,8 +276,8 @@ func newFrameLimiter(c clock.Clock) frameLimiter {
 	return frameLimiter{c, rate.NewLimiter(framesPerSecond, frameBurst)}
 }
 
-// wait returns when one more frame may be handled, or ctx ends. What the broker sends meanwhile waits in the buffers
-// of the connection.
+// wait blocks until the rate limit allows one more frame, or ctx ends. No frame is dropped, because unread frames stay
+// in the connection's buffers.
 func (l frameLimiter) wait(ctx context.Context) {
 	now := time.Unix(0, 0).Add(l.clock.Boot())
 	if delay := l.bucket.ReserveN(now, 1).DelayFrom(now); delay > 0 {

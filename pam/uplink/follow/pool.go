@@ -29,8 +29,9 @@ func (f *Follower) enrolInPool(ctx context.Context, submit func(context.Context,
 	return err
 }
 
-// returnToPool enrols a host again that the brokers dropped while it was unreachable. Its sessions continue, because
-// its next stream starts with the whole list of grants, which ends any that were revoked meanwhile.
+// returnToPool enrols this host again after the brokers dropped it from its pool for being unreachable. If that
+// succeeds, running sessions can safely continue. The next stream starts with the full list of active grants, so the
+// host then ends any grant that was revoked meanwhile.
 func (f *Follower) returnToPool(ctx context.Context, client *link.Client) {
 	f.position = nil
 	err := f.handInPolicies(ctx, client)

@@ -17,13 +17,16 @@ import (
 func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(context.Context) bool) error {
 	ready := f.readiness.Load()
 	if !f.isInPool() || ready == nil || !f.connection.wasSynced() || !isPoweringOff(ctx) {
-		return nil // without a stream, brokers may have dropped the host, and would refuse its reports for good
+		// Without a working stream, leave the reports queued. The brokers may have dropped this host from its pool, and
+		// a report that they refuse is never sent again.
+		return nil
 	}
 	return f.sendLast(ctx, statement.Report{Why: statement.WhyPowerOff, Mode: ready.Mode, Version: ready.Version, Items: ready.Items})
 }
 
-// ReportRelease is like ReportPowerOff, for a host that does not enforce. Its package may be about to be removed, and the
-// brokers would then list it as enforcing for good.
+// ReportRelease tells the brokers that this host no longer enforces grants. Like ReportPowerOff, it is called when the
+// agent stops. This may be the last chance, because pim-ssh may be about to be uninstalled, and the brokers would then
+// list the host as enforcing forever.
 func (f *Follower) ReportRelease(ctx context.Context) error {
 	ready := f.readiness.Load()
 	if ready == nil || !f.connection.wasSynced() {
@@ -36,7 +39,8 @@ func (f *Follower) ReportRelease(ctx context.Context) error {
 	return f.sendLast(ctx, statement.Report{Mode: statement.Observing, Version: ready.Version, Items: ready.Items})
 }
 
-// sendLast sends the waiting reports, and then a readiness report.
+// sendLast sends all queued reports over a new connection, and then the given final report of the host's status
+// (statement.HostReady).
 func (f *Follower) sendLast(ctx context.Context, last statement.Report) error {
 	client, err := f.config.Uplink.Open(ctx, f.route(f.ledger.Chain()), f.ledger.Enrolment().Identity)
 	if err != nil {

@@ -46,7 +46,7 @@ const (
 	// pause is at most fetchEvery.
 	lastFetchPause = 10 * time.Minute
 
-	// unlistedAfter is how long a new key may take to show at all of a provider's servers.
+	// unlistedAfter is how long we allow for a new signing key to propagate to all servers of an identity provider.
 	unlistedAfter = 30 * time.Second
 )
 
@@ -167,8 +167,9 @@ func (f *Follower) restsOn(doc *policy.Document, issuer statement.IssuerName) bo
 	return false
 }
 
-// noteUnlisted raises an alert if a grant proof's signing key is still missing from keys that were fetched at least
-// unlistedAfter after the proof arrived.
+// noteUnlisted raises an alert if an ID token in a grant proof is signed with a key that the identity provider does not
+// publish. A new key takes time to propagate, so it alerts only if the keys were fetched at least unlistedAfter later
+// than the proof arrived.
 func (f *Follower) noteUnlisted(name statement.IssuerName, p *provider, waiting []ledger.Waiting, fetchedAt time.Duration) {
 	var grant broker.GrantID
 	waiting = slices.DeleteFunc(slices.Clone(waiting), func(w ledger.Waiting) bool { return !w.LacksKey })
@@ -224,7 +225,9 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 // it, and reports whether keys may have just arrived.
 func (f *Follower) awaitKeys(ctx context.Context) bool {
 	ps := &f.providers
-	since := f.clock.Boot() - time.Second // a fetch may have finished since the caller's access check
+	// Count keys from the last second as new too, because they may have arrived just after the caller decided to
+	// refuse.
+	since := f.clock.Boot() - time.Second
 
 	ps.mu.Lock()
 	if ps.fetched == nil {
@@ -246,8 +249,8 @@ func (f *Follower) awaitKeys(ctx context.Context) bool {
 	return ps.succeeded > since || isRunning // a running fetch may already have given the ledger its keys
 }
 
-// providerFindings returns findings about identity provider keys that this host lacks. None of them marks grants as
-// failing, because grants signed with keys listed in the policy still work.
+// providerFindings returns findings about identity provider keys that this host lacks. They do not set Finding.Fails,
+// because only SSO is affected. Grants signed with keys that the policy lists still work.
 func (f *Follower) providerFindings() (found []finding.Finding) {
 	f.providers.mu.Lock()
 	defer f.providers.mu.Unlock()

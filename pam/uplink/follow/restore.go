@@ -39,9 +39,12 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 	client.UnverifiedPolicies(ctx, chain.Ref().Revision, f.receiver.TakeStewardsPolicies)
 }
 
-// reportLostBreakglass reports again the break-glass and console sessions that the restored backup lacks. Their reviews
-// were lost too, so they appear as unreviewed in the restored audit log. The new reports are saved before the old ones
-// are removed. known is this host's epoch before the restore.
+// reportLostBreakglass is called after the brokers were restored from a backup. It resends the reports of break-glass
+// and console sessions that the backup may lack. Any reviews of those sessions were lost too, so they appear as
+// unreviewed again.
+//
+// The reports are queued on disk before their old copies are removed. The last argument is the number of the previous
+// restore that this host knew of (its epoch).
 func (f *Follower) reportLostBreakglass(restore statement.Restore, known uint64) {
 	all, err := f.agentDir.ListSubmitted()
 	var lost []storage.LogPosition

@@ -15,9 +15,10 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// A report is queued on disk in the form that release 0.3.0 reads, and gets the fields of rules version 7 only when it
-// is sent. So it can still be delivered after the host is upgraded or downgraded, and after the rules version is raised
-// or restored.
+// A report has two forms. The plain form is the one that release 0.3.0 understands. The full form adds structured
+// fields, which brokers accept from rules version 7 on. Reports are queued in the plain form, and get the fields only
+// when they are sent. So a queued report can still be delivered after the host's release or the brokers' rules version
+// changes, in either direction.
 
 // submitter submits this host's signed messages over one connection.
 type submitter struct {
@@ -51,9 +52,11 @@ func (s *submitter) tookBeat(rules int) {
 	})
 }
 
-// submit submits a signed message. A report waits for the first heartbeat if its form depends on the rules version, or
-// if it is about a break-glass or console session. The latter is saved with its position in the audit log. Only one
-// goroutine may call submit at a time.
+// submit sends a signed message to the brokers. Only one goroutine may call it at a time.
+//
+// Two kinds of reports first wait for the stream's first heartbeat. A report with structured fields needs the brokers'
+// rules version from it. A report of a break-glass or console session needs their epoch, because it is then saved with
+// its position in the audit log.
 func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	f := s.follower
 	opened, _ := statement.Open(p) // if the message is invalid, the broker reports why
@@ -107,8 +110,9 @@ func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Repor
 		*form = sentForm{report: plain.Hash(), withFields: s.rules.Load() >= feature.ReportFields}
 	}
 	if form.withFields {
-		// Fall back to the plain form if the fields make the message too large, if the brokers were restored to older
-		// rules (Invalid), or if the agent sent the plain form before it restarted (Conflict).
+		// Try the report with its structured fields, and fall back to sending it without them in three cases. Signing
+		// fails if the fields make it too large. The brokers answer Invalid if they were restored to an older rules
+		// version. They answer Conflict if the agent already sent it without the fields before a restart.
 		if full, unfit := statement.Sign(report.WithFields(), signer); unfit == nil {
 			index, err = s.send(ctx, full)
 			if kind := broker.KindOf(err); kind != broker.Invalid && kind != broker.Conflict {
@@ -127,7 +131,8 @@ func (s *submitter) send(ctx context.Context, p statement.Proof) (uint64, error)
 	f := s.follower
 	known := f.ledger.Snapshot()
 	index, err := s.client.Submit(ctx, p)
-	// Brokers answer Unavailable if they lack the policy revision that a message refers to.
+	// Unavailable can mean that the brokers lack the policy revision that the message refers to, for example after a
+	// restore from backup. If that is possible, send them our revisions and try again.
 	isNewerThanRestore := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
 	mayLackPolicy := isNewerThanRestore || f.ledger.DoubtsAuditLog()
 	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesSent {

@@ -49,7 +49,8 @@ func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, i
 func (f *Follower) keepTally(ctx context.Context) {
 	var t tallier
 	for ctx.Err() == nil {
-		// Read the number before checking the queue. An empty queue then proves that the brokers answered that report.
+		// Read the last sequence number before checking the queue. If the queue is then empty, the brokers have
+		// answered every report up to that number.
 		last := f.config.Reports.LastNumber()
 		if t.observe(f.clock.Now(), f.clock.Boot(), last, f.config.Reports.HasWaiting()) {
 			if err := f.signTally(t.tally); err != nil {

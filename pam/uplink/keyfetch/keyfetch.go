@@ -1,9 +1,9 @@
 // Package keyfetch fetches an identity provider's signing keys for the agent, in a process that has no privileges and
 // no network.
 //
-// The agent supplies the address and a pipe, whose other end may be held by a broker or the uplink. Only TLS keeps them
-// from forging the answer, and the agent trusts the result, so grants of SSO users depend on this package and on
-// broker/idtoken/issuer.
+// The agent supplies the URL, and a socket that the uplink and a broker tunnel to the provider. Either of them could
+// answer in the provider's place, and only the TLS verification done here prevents that. The agent trusts the result,
+// so the security of SSO grants depends on this package and on broker/idtoken/issuer.
 //
 // The agent's end is pam/uplink/link/keyfetch.go.
 package keyfetch

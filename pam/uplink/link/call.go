@@ -23,7 +23,7 @@ const (
 	OpUnverifiedPolicies Op = "unverified-policies"
 	OpPoliciesAt         Op = "policies-at"    // returns policy revisions from the route's address; needs no session
 	OpMail               Op = "mail"           // returns the encrypted content of a mailbox
-	OpReply              Op = "reply"          // returns once the mailbox has the reply
+	OpReply              Op = "reply"          // stores this machine's reply in a join code's mailbox on the broker
 	OpClaimIdentity      Op = "claim-identity" // returns whether this host's identity was already in use
 	OpAuditLog           Op = "record"         // returns a file of the audit log
 	OpAuditLogOnce       Op = "record-once"    // like OpAuditLog, but asks no broker twice
@@ -71,6 +71,6 @@ type Route struct {
 // Size limits for message bodies, in bytes. The limit for a frame is watch.MaxFrame.
 const (
 	maxShort    = 16 << 10 // a Failure, a session, an index, a hash
-	maxTile     = 64 << 10 // a checkpoint, or a tile of hashes; hosts read no events
+	maxTile     = 64 << 10 // an audit log checkpoint, or a file (tile) of Merkle tree hashes; hosts never fetch the events themselves
 	maxPolicies = 64 << 20 // a chain of policies
 )

@@ -74,7 +74,8 @@ func (c *Client) PutPiece(ctx context.Context, piece []byte) error {
 	return err
 }
 
-// revisions is a list of proofs that is checked while it is decoded, so that millions of empty ones take no memory.
+// revisions is a list of signed policy revisions that validates each element while decoding. Otherwise a hostile uplink
+// could exhaust the agent's memory with millions of empty elements.
 type revisions []statement.Proof
 
 // maxRevisions guards against a huge list of tiny proofs. A signed policy is over 1 KiB, so no real list reaches it.
@@ -104,7 +105,8 @@ func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	return err
 }
 
-// Policies returns the policy revisions after the given one, in order. They may be packed.
+// Policies returns the policy revisions after the given one, in order. A revision may be encoded as a delta from its
+// predecessor (see policy.Chain.Packed).
 func (c *Client) Policies(ctx context.Context, after uint64) ([]statement.Proof, error) {
 	return callFor[revisions](ctx, c, Call{Op: OpPolicies, After: &after}, maxPolicies)
 }
@@ -150,7 +152,7 @@ func (c *Client) Health(ctx context.Context) error {
 	return err
 }
 
-// eachBrokerTimeout is for a call in which the uplink may wait for each broker in turn.
+// eachBrokerTimeout returns a timeout that is long enough for the uplink to try all brokers, one after another.
 func (c *Client) eachBrokerTimeout() time.Duration {
 	return time.Duration(max(1, c.brokers)) * callTimeout
 }

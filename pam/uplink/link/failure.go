@@ -35,7 +35,8 @@ type Failure struct {
 // MaxText is the length in bytes to which each string of a Failure is shortened.
 const MaxText = 2048
 
-// cause is a Failure as the error that a *broker.Error wraps.
+// cause turns a Failure into an error. It is wrapped in the *broker.Error that a failed call returns, so that functions
+// such as IsWrongBroker can read the details.
 type cause Failure
 
 func (c cause) Error() string { return c.Cause }

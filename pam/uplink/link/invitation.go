@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxMail is the size of a mailbox's letter and reply in JSON.
+// maxMail is the size limit in bytes for the JSON of a join code's mailbox, which holds two encrypted messages: the
+// invitation and the reply.
 const maxMail = 3 * invite.MaxSealed
 
 // PoliciesAt returns the policy revisions after the given one, from the unverified server at an address. It is for a

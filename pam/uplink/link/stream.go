@@ -36,7 +36,8 @@ func (c *Client) Watch(ctx context.Context, after *uint64, states States) (*Stre
 	}
 
 	s := &Stream{conn: conn, cancel: cancel, sent: make(chan struct{}), after: after}
-	_ = conn.socket.SetWriteDeadline(time.Time{}) // a stalled uplink blocks only the goroutine below
+	// Writes need no deadline from here on. Only the goroutine below writes, so a stalled uplink blocks nothing else.
+	_ = conn.socket.SetWriteDeadline(time.Time{})
 	go func() {
 		defer close(s.sent)
 		_ = states.WriteLines(ctx, conn.socket) // Next reports a broken connection

@@ -96,8 +96,9 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	return keys, nil
 }
 
-// keyFiles returns the server's HostKey files. If sshd -T might need DNS, which the agent cannot reach, it reads them
-// from the configuration instead. That is safe because no Match block can change them.
+// keyFiles returns the paths in the server's HostKey settings. It normally asks sshd -T. If that might need DNS, which
+// the agent cannot reach, it parses the configuration itself. The result is the same, because no Match block can change
+// HostKey.
 func (h *Reader) keyFiles(ctx context.Context) ([]string, error) {
 	if !h.Server.NeedsResolver() {
 		settings, err := h.Server.Settings(ctx, "root", sshd.Local())
