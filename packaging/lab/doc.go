@@ -1,5 +1,6 @@
-// Package lab has the tests that need real machines, with sshd, sudo, libpam and systemd, on Debian trees that the
-// program `lab` in this folder boots. They have the build tag "lab"; `make lab-test RUN=Name` runs one.
+// Package lab has the tests that need real machines, with sshd, sudo, libpam and systemd. The program `lab` in this
+// folder boots those machines from Debian root file systems. The tests have the build tag "lab"; `make lab-test
+// RUN=Name` runs one.
 //
 // The package has tests only, and no program imports it. The lab itself is a shell program: read lab, then machine.sh.
 //

@@ -49,7 +49,8 @@ func (p page) roff(f footer) []byte {
 	return []byte(toASCII(emptyParagraph.ReplaceAllString(roff, "$1")))
 }
 
-// renderer is go-md2man's, except for the nodes that it lays out badly for a reference.
+// renderer wraps go-md2man's renderer. It overrides the kinds of node that go-md2man lays out badly for our reference
+// pages, such as headings, links and tables.
 type renderer struct{ blackfriday.Renderer }
 
 // RenderNode writes the roff for one node.
@@ -86,7 +87,8 @@ func heading(level int, text string) string {
 	return "\n.PP\n\\fB" + literal.Replace(escape(text)) + "\\fR\n.br\n"
 }
 
-// link names a man page in bold. For a guide it gives the installed file, and for a part of the reference only its text.
+// link returns the roff for a Markdown link. A link to a man page, or within the reference, becomes just its text in
+// bold. Any other link also shows its destination: a URL, or the path at which the linked guide is installed.
 func link(text, destination string) string {
 	file, _, _ := strings.Cut(destination, "#")
 	switch {

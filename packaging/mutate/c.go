@@ -73,7 +73,7 @@ type cMutator struct {
 	source   []byte
 	selected bool
 
-	function, hash string // of the current function
+	function, hash string // the name of the function being mutated, and a hash of its text
 	returnsBool    bool
 	edits          []edit
 }

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// ioPackages have the functions and methods whose errors may be forwarded without a test.
+// ioPackages are the packages whose calls count as I/O. Code that only returns the error of such a call is not mutated,
+// so it needs no test.
 var ioPackages = []string{"os", "io", "io/fs", "bufio", "net", "syscall", "golang.org/x/sys/unix"}
 
 // errorMakers are the names of functions that make an error and check nothing.
@@ -27,7 +28,7 @@ type mutator struct {
 	source   []byte
 	selected bool
 
-	function, hash string // of the current declaration
+	function, hash string // the name of the declaration being mutated, and a hash of its text
 	edits          []edit
 }
 
@@ -77,8 +78,8 @@ func (m *mutator) mutateDeclaration(name string, decl ast.Node) {
 	})
 }
 
-// mutateBoolean adds mutants that force a boolean expression. The values that it is forced to depend on where it
-// appears.
+// mutateBoolean adds mutants that make a boolean expression always false or always true. Some expressions get only one
+// of the two: a loop's condition, for example, is only made false.
 func (m *mutator) mutateBoolean(e ast.Expr, stack []ast.Node) {
 	text := m.text(e)
 	values := []bool{false, true}
@@ -128,7 +129,8 @@ func (m *mutator) mutateBoolean(e ast.Expr, stack []ast.Node) {
 	}
 }
 
-// mutateError replaces an error with nil where it is returned, or where a check's result is an argument.
+// mutateError adds a mutant that replaces an error with nil. It handles errors that are returned, and errors that are
+// passed straight from one call to another, as in errors.Join(check()).
 func (m *mutator) mutateError(e ast.Expr, stack []ast.Node) {
 	call, isCheck := e.(*ast.CallExpr)
 	if isCheck {
@@ -201,7 +203,8 @@ func isIO(callee types.Object) bool {
 	return callee != nil && callee.Pkg() != nil && slices.Contains(ioPackages, callee.Pkg().Path())
 }
 
-// underCondition reports whether the innermost node is the body of an if statement, or a case that is a condition.
+// underCondition reports whether the last node in stack runs only if a boolean condition holds. That means the body of
+// an if statement, or a case (other than default) of a switch without a tag.
 func underCondition(stack []ast.Node) bool {
 	last := len(stack) - 1
 	if clause, ok := stack[last].(*ast.CaseClause); ok {

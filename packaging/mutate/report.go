@@ -8,8 +8,9 @@ import (
 	"text/tabwriter"
 )
 
-// report prints the surviving mutants that have no stated reason, the reasons that match no survivor, and a summary
-// table. It fails if either list is not empty.
+// report prints a summary table and two kinds of problem, and fails if there is any problem. The first kind is a mutant
+// that no test caught and that survivors/ does not explain. The second is an entry in survivors/ that matches no
+// surviving mutant.
 func report(out io.Writer, targets []*target) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "package\tmutants\tkilled\texplained\tleft")
@@ -23,7 +24,8 @@ func report(out io.Writer, targets []*target) error {
 		unused := maps.Clone(t.reasons)
 		for _, m := range t.mutants {
 			switch {
-			case !m.selected && t.whole: // its file cannot give access, so it needs no reason
+			// The mutant's file is not trusted code, so an entry for it in survivors/ is reported as stale.
+			case !m.selected && t.whole:
 				continue
 			case !m.selected:
 			case m.result.Killer != "":

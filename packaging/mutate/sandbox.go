@@ -19,7 +19,7 @@ import (
 const (
 	sandboxVariable = "PIM_MUTATE_SANDBOX"
 	reachedInside   = "/tmp/mutants-reached"
-	selectedInside  = "/tmp/mutant-selected" // a link to the value of PIM_MUTANT
+	selectedInside  = "/tmp/mutant-selected" // a symlink whose target text is the value of $PIM_MUTANT
 	memoryLimit     = 4 << 30
 
 	// exitTestFailed differs from the exit codes of a sandbox that could not start, so that such a failure never counts
@@ -38,8 +38,10 @@ type sandbox struct {
 	CPU     time.Duration
 	Wall    time.Duration
 
-	Writable map[string]string // directories by their path inside; only for runs without a mutant
-	Replaced map[string]string // read-only files by their path inside
+	// Writable maps paths in the sandbox to real directories that the test may write to. Only runs without a mutant use
+	// it.
+	Writable map[string]string
+	Replaced map[string]string // maps paths in the sandbox to real files that are mounted there read-only
 	Programs string            // a directory that comes first in PATH
 }
 
@@ -77,7 +79,7 @@ func (s sandbox) run() (_ outcome, err error) {
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS |
 			unix.CLONE_NEWCGROUP,
 		UseCgroupFD: true, CgroupFD: int(cgroup.Fd()),
-		Setsid:    true, // Ctrl-C must not look like a failed test
+		Setsid:    true, // keeps Ctrl-C from reaching the test, which would then seem to have caught the mutant
 		Pdeathsig: syscall.SIGKILL,
 	}
 
@@ -203,7 +205,8 @@ func (s sandbox) mountAll() error {
 	}
 
 	cgroups := cgroupRoot()
-	// This hides the hierarchies of version 1. Also, the kernel refuses to mount a file system directly on itself.
+	// Cover /sys/fs/cgroup with a tmpfs first. That hides any cgroup v1 hierarchies. It also lets us mount cgroup2
+	// again, which the kernel refuses to do directly on top of the same file system.
 	mount("tmpfs", "/sys/fs/cgroup", "")
 	mount("cgroup2", cgroups, "")
 	mount("proc", "/proc", "")

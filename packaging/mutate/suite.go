@@ -20,12 +20,14 @@ type suite struct {
 	tests       []*test
 }
 
-// A test is a top-level test, with what its run without a mutant showed.
+// A test is a top-level test function, with the measurements from running it on unmutated code.
 type test struct {
 	name      string
 	cpu, wall time.Duration
-	reached   map[*target][]byte // by the mutant's ID; nil if the test failed
-	success   float64            // rises when it kills a mutant, and falls when it does not
+	// reached has one byte for each mutant ID of each target, which is nonzero if the test reaches that mutant. It is
+	// nil if the test failed on unmutated code.
+	reached map[*target][]byte
+	success float64 // rises when it kills a mutant, and falls when it does not
 }
 
 // testSources returns the text of a package's test files.
@@ -47,7 +49,8 @@ func testSources(top, dir string) ([]byte, error) {
 	return all, nil
 }
 
-// suite builds a package's tests and runs each without a mutant, the first time that they are needed.
+// suite returns a package's test suite. The first call for a package builds its test binary, and runs each test once on
+// unmutated code.
 func (r *runner) suite(dir string) (*suite, error) {
 	if s := r.suites[dir]; s != nil {
 		return s, nil
@@ -103,7 +106,8 @@ func (r *runner) sandbox(s *suite, argument string) sandbox {
 
 func (t *test) argument() string { return "-test.run=^" + t.name + "$" }
 
-// recordReach runs a test without a mutant. If it fails even so, it is left out, because it would kill every mutant.
+// recordReach runs a test on unmutated code, and records which mutants it reaches. A test that fails in this run is not
+// used, because it would seem to catch every mutant.
 func (r *runner) recordReach(s *suite, t *test) error {
 	dir, err := os.MkdirTemp("", "mutate")
 	if err != nil {
@@ -111,7 +115,9 @@ func (r *runner) recordReach(s *suite, t *test) error {
 	}
 	defer os.RemoveAll(dir)
 
-	reached := filepath.Join(dir, "reached") // open to the test's other users, but only inside the sandbox
+	// The files in this subdirectory are world-writable, because the test may switch to other uids. Outside the
+	// sandbox, the private parent directory protects them.
+	reached := filepath.Join(dir, "reached")
 	if err := os.Mkdir(reached, 0o755); err != nil {
 		return err
 	}

@@ -17,13 +17,14 @@ import (
 	"strings"
 )
 
-// A target is a package with files to mutate. It has the mutants of all its files, also of those that were not
-// selected, so that reasons can be checked and the build cache does not depend on the selection.
+// A target is a package with files to mutate. It holds the mutants of all the package's files, even if the command line
+// selected only some. That way every entry in survivors/ can be matched to a mutant, and a different selection needs no
+// recompilation.
 type target struct {
 	dir     string // relative to the top of the module
 	name    string // of the Go package; empty if the directory has only C files
 	hasC    bool   // whether it has C files, which the tests or cgo compile
-	whole   bool   // the package was named, and not just some of its files
+	whole   bool   // the whole package was selected, rather than individual files
 	mutants []*mutant
 	sources map[string][]byte // the files with all mutants compiled in, by name
 	reasons map[string]bool   // the names of the mutants that have a stated reason to survive
@@ -46,7 +47,7 @@ func labelOf(dir string) string { return strings.ReplaceAll(dir, "/", "-") }
 
 func (t *target) reasonsFile() string { return filepath.Join(reasonsDir, t.label()+".txt") }
 
-// add names a mutant and returns its ID. Mutants of the same text in one function are numbered from the second on.
+// add registers a mutant and returns its ID. If the mutant's name is already taken, it appends " #2", " #3" and so on.
 func (t *target) add(m mutant) int {
 	plain := m.name
 	for n := 2; slices.ContainsFunc(t.mutants, func(o *mutant) bool { return o.name == m.name }); n++ {
@@ -66,8 +67,8 @@ func mutantName(function, source, change string) string {
 	return fmt.Sprintf("%s: %s => %s", function, string(text), change)
 }
 
-// loadTargets finds the mutants of the given files and packages, in the order given. A package stands for its files
-// that can give access.
+// loadTargets finds the mutants of the given files and packages, in the order given. For a package, it selects only the
+// files that packaging/trusted lists as able to give access.
 func loadTargets(o options) ([]*target, error) {
 	paths := slices.Clone(o.paths)
 	if len(paths) == 0 {
@@ -128,7 +129,7 @@ func (t *target) loadGo(top string, selected func(file string) bool) error {
 		ImportPath, Name, Export string
 		GoFiles, CgoFiles        []string
 	}
-	var pkg listed // the target comes last
+	var pkg listed // after the loop this is the target package, which go list prints after its dependencies
 	exports := map[string]string{}
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
 		pkg = listed{}

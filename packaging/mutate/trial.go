@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A mutant that makes a test exceed a limit is killed. The limit on CPU time does not depend on how busy the machine
-// is. The one on elapsed time only ends tests that block, so it can be very long.
+// With a mutant, a test may take its normal time multiplied by the factor, plus the extra. If it takes longer, the
+// mutant counts as killed. The CPU limit is the tighter one, because CPU time does not depend on how busy the machine
+// is. The wall-clock limit only has to end tests that block, so it can be very long.
 const (
 	cpuFactor, cpuExtra   = 10, 2 * time.Second
 	wallFactor, wallExtra = 20, 2 * time.Minute
@@ -37,7 +38,8 @@ func (r *runner) printf(format string, args ...any) {
 	fmt.Fprintf(r.out, format, args...)
 }
 
-// isSlow reports whether a test is left out. Its kills in earlier runs are then ignored too.
+// isSlow reports whether slowFile lists a test. Such a test never runs, and saved results in which it killed a mutant
+// are ignored.
 func (r *runner) isSlow(dir, test string) bool { return slices.Contains(r.slow, dir+" "+test) }
 
 // tryTarget tries the selected mutants against the tests of each package in turn, except where the result is known.
@@ -63,7 +65,8 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		version := hashOf(sources[dir])
 		pending := slices.DeleteFunc(slices.Clone(t.mutants), func(m *mutant) bool {
 			passed, tried := m.result.Passed[dir]
-			// Only a run on everything checks whether new tests kill a mutant that has a reason.
+			// If only some paths were selected, do not retry a mutant that survivors/ explains, even if the tests have
+			// changed. A full run retries it.
 			explained := tried && t.reasons[m.name] && len(r.paths) > 0
 			return !m.selected || m.result.Killer != "" || passed == version || explained
 		})

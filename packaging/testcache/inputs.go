@@ -12,8 +12,8 @@ import (
 	"syscall"
 )
 
-// Module makes a test run again once any file of this module has changed, by reading its directories: the cache stores
-// which directories a test has read, with the times of their files.
+// Module makes the calling test's cached result depend on every file of this module. It does so by reading all
+// directories: go test records which directories a test reads, and reruns the test if a file in them has changed.
 func Module() error {
 	top, err := Top()
 	if err != nil {
@@ -55,8 +55,9 @@ func read(top string) error {
 	return nil
 }
 
-// listUncached opens a directory by a system call, which the test cache does not see: the top folder has directories
-// that each build changes.
+// listUncached lists a directory without making the cached test result depend on it. It uses a raw system call, which
+// go test does not track. The module's top directory needs this, because it contains build output that changes with
+// every build.
 func listUncached(dir string) (names []string, err error) {
 	fd, err := syscall.Open(dir, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {

@@ -24,7 +24,8 @@ var programs = sync.OnceValues(func() (string, error) {
 	return buildInCache()
 })
 
-// buildInCache keeps the programs of each checkout in the user's cache, where go build links only those that have changed.
+// buildInCache builds the programs into the user's cache directory, and returns their directory. Each checkout reuses
+// its own directory, so go build relinks only the programs that have changed.
 func buildInCache() (string, error) {
 	top, err := Top()
 	if err != nil {

@@ -1,13 +1,16 @@
-// Package trusted derives three lists of trusted code from the source, one for each question in questions.go.
-// packaging/doc/dev/trusted-code.md is a reading order for the first. No shipped program links this package.
+// Package trusted computes which source files a security reviewer must trust. It makes three lists of files, one for
+// each security question in questions.go. packaging/doc/dev/trusted-code.md gives a reading order for the first list.
+// No shipped program links this package.
 //
-// A search follows references between declarations, starting at entry points and stopping at boundaries. Each search
-// continues the one before it, and a file is in the first list whose search reaches any of its declarations. A search
-// does not follow data, so entry points and boundaries are claims that a reviewer must check, and each has its reason.
+// Each list comes from a search that follows references between declarations. The search starts at entry points, and
+// stops at boundaries: code that we claim cannot change the answer to the question. Each search also covers everything
+// that the previous search reached, and a file belongs to the first list whose search reaches it. The searches do not
+// track data flow, so a reviewer must check the reason given for each entry point and boundary.
 //
-// A file is in no list only if no wrong result, crash or hang in it could start access that was never validly signed
-// for, or make access last beyond its signed end. It can still refuse a login, lose a report or miss a revocation. That
-// code also parses pim-hostd's command line, so the lists assume that root's command is the one that runs.
+// A file may stay off all lists only if a bug in it (a wrong result, crash or hang) can neither start access that
+// nobody signed for, nor prolong access beyond its signed end. Such a bug can still refuse a login, lose a report or
+// miss a revocation. The code that parses pim-hostd's command line is not listed either, so the lists assume that
+// pim-hostd runs the command that root typed.
 //
 // Read questions.go first, then proof.go and host.go (the boundaries of every list), then trusted.go. The command in
 // ./explain prints the lists, and shows why a file is listed.

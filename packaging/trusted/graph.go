@@ -12,12 +12,16 @@ import (
 
 // A declaration is a function, method, type, variable or constant, or a member of a struct or interface type.
 type declaration struct {
-	name   string // such as broker.Prove or pam/agent.Agent.checkLogin
-	file   string
-	lines  int // with its comment; 0 for a member, whose lines belong to its type
+	name string // such as broker.Prove or pam/agent.Agent.checkLogin
+	file string
+	// The number of source lines, including the doc comment. It is 0 for a member of a struct or interface, because
+	// those lines are counted with the type.
+	lines  int
 	object types.Object
 	uses   []types.Object // what it refers to
-	holds  []*types.Named // the types of its expressions, any of which it may put into an interface
+	// The types of all expressions in the declaration. We assume that a value of any of these types may be stored in an
+	// interface.
+	holds []*types.Named
 }
 
 // graph holds our declarations and their references.
@@ -43,7 +47,7 @@ func newGraph(s *source) *graph {
 	return g
 }
 
-// add declares a name that refers to everything in parts.
+// add adds a declaration to the graph, with a reference to each identifier that is used in the given syntax nodes.
 func (g *graph) add(file, prefix string, name *ast.Ident, lines int, parts ...ast.Node) *declaration {
 	d := &declaration{name: path.Dir(file) + "." + prefix + name.Name, file: file, lines: lines,
 		object: g.info.Defs[name]}
@@ -96,8 +100,9 @@ func (g *graph) addGroup(file string, group *ast.GenDecl) {
 	}
 }
 
-// addType declares a type and its members. A field's type is reached only when the field is used, unless the field is
-// embedded or the struct has tags: a decoder fills those fields without naming them.
+// addType adds a type and its members to the graph. Normally a field's type is reached only if some code uses that
+// field. But the struct itself refers to the types of its embedded fields. If it has struct tags, it refers to the
+// types of all its fields, because a decoder fills them by reflection.
 func (g *graph) addType(file string, spec *ast.TypeSpec, lines int) {
 	var members []*ast.Field
 	switch t := spec.Type.(type) {
@@ -130,8 +135,9 @@ func (g *graph) addType(file string, spec *ast.TypeSpec, lines int) {
 // calledByName are the methods that libraries look for without an exported interface.
 var calledByName = []string{"Error", "Unwrap", "Is", "As", "IsZero"}
 
-// addImplicitCalls adds the calls that our code does not spell out. A type refers to the methods that a library can
-// call through one of its interfaces, such as UnmarshalText, and every declaration to its package's init functions.
+// addImplicitCalls adds references for calls that do not appear in our source. Each type gets a reference to those of
+// its methods that a library can call through an interface, such as UnmarshalText. Each declaration gets a reference to
+// its package's init functions.
 func (g *graph) addImplicitCalls() {
 	interfaces := g.libraryInterfaces()
 	inits := map[*types.Package][]types.Object{}

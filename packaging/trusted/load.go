@@ -97,7 +97,9 @@ func (s *source) importOthers(root string) error {
 	var paths []string
 	for _, p := range s.packages {
 		importsIt := func(q listedPackage) bool { return q.isOurs() && slices.Contains(q.Imports, p.ImportPath) }
-		isImplicit := p.ImportPath == "encoding" // decoders call its interfaces, which our code need not name
+		// Always load package encoding: decoders call our UnmarshalText methods through its interfaces, even if we
+		// never import it.
+		isImplicit := p.ImportPath == "encoding"
 		if isImplicit || (!p.isOurs() && slices.ContainsFunc(s.packages, importsIt)) {
 			paths = append(paths, p.ImportPath)
 		}

@@ -1,6 +1,7 @@
 package trusted
 
-// proofBoundaries are the code in broker/ and certs/ that listed code calls, but that cannot give access.
+// proofBoundaries name the code in broker/ and certs/ at which every search stops. Trusted code calls that code, but a
+// bug in it cannot give access.
 var proofBoundaries = []claim{{
 	[]string{"broker/refusal/codes.go", "broker/refusal.Reason.*", "broker/refusal.Kind.HTTPStatus",
 		"broker/policy/problem.go", "broker/statement.Restore.DespiteText", "broker/text/display.go",

@@ -1,7 +1,7 @@
 package trusted
 
-// Code behind a boundary may call back into a list. If that call can change the list's answer, what it calls must be an
-// entry point too.
+// A search stops at a boundary, so it misses any call from there back into trusted code. If such a call can change the
+// answer to a question, the function that it calls must be listed here as an entry point.
 
 var shellQuestion = question{
 	text: "on a host that is set up correctly, can a broker open a shell?",

@@ -15,12 +15,13 @@ type reach struct {
 	stoppedAt map[*declaration]*declaration // like from, for the boundaries where the search stopped
 	libraries map[string]bool               // other people's packages that are referred to
 
-	held   []*types.Named // our types of which reached code has a value
-	called []*declaration // the methods of our interfaces that reached code calls
+	held   []*types.Named // those of our types whose values appear in the code reached so far
+	called []*declaration // those of our interface methods that are called by the code reached so far
 }
 
-// search follows references from the entry points. A call through one of our interfaces reaches that method of every
-// type that implements the interface, and of which reached code has a value.
+// search follows references from the entry points. For a call through one of our interfaces, it follows the method of
+// every type that could be behind the interface. A type counts only if a value of it appears in code that the search
+// reaches.
 func (g *graph) search(entries []*declaration, isBoundary func(*declaration) bool) *reach {
 	r := &reach{graph: g, isBoundary: isBoundary, from: map[*declaration]*declaration{},
 		stoppedAt: map[*declaration]*declaration{}, libraries: map[string]bool{}}
@@ -38,7 +39,8 @@ func (r *reach) has(d *declaration) bool {
 	return reached
 }
 
-// usesLibrary reports whether reached code refers to a library's package, or to another that imports it.
+// usesLibrary reports whether the code that the search reached uses the library package at path, either directly or
+// through another library package.
 func (r *reach) usesLibrary(path string) bool {
 	return slices.ContainsFunc(r.packages, func(p listedPackage) bool {
 		return !p.isOurs() && r.libraries[p.ImportPath] && (p.ImportPath == path || slices.Contains(p.Deps, path))
@@ -81,7 +83,8 @@ func (r *reach) follow(d *declaration) {
 	}
 }
 
-// dispatch visits t's implementation of an interface's method, if it has one.
+// dispatch follows a call of an interface method to type t's method of that name. It does nothing unless t implements
+// the interface.
 func (r *reach) dispatch(method *declaration, t *types.Named) {
 	found, _, _ := types.LookupFieldOrMethod(t, true, method.object.Pkg(), method.object.Name())
 	if found != nil && implements(t, interfaceOf(method.object)) {

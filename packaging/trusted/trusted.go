@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// A claim names some code, and says why it is an entry point or a boundary. A name is one of these:
+// A claim names code at which a search starts (an entry point) or stops (a boundary), and gives the reason for a
+// reviewer to check. Each name has one of these forms:
 //
 //	broker.Prove, pam/agent.Agent.checkLogin    a declaration
 //	pam/agent.Observer.*                        a type with all its members and methods
@@ -25,21 +26,24 @@ func covers(name string, d *declaration) bool {
 		(isType && (d.name == owner || strings.HasPrefix(d.name, owner+".")))
 }
 
-// A question is what an auditor asks. Its list has the files that the answer needs beyond those of earlier lists.
+// A question is a security question, such as "can a broker open a shell?". Its list has the files that a reviewer must
+// read to answer it, except those already listed for earlier questions.
 type question struct {
 	text    string
 	entries []claim
-	// assumed is code that earlier lists call and leave to this one. It is a boundary of their searches only, so
-	// moving code here never takes it out of all lists.
+	// assumed is code that the earlier questions assume to be correct, and that is reviewed under this question. Only
+	// the earlier searches stop at it. So naming code here moves it to a later list, but never off all lists.
 	assumed []claim
 }
 
 // rules say what to analyse.
 type rules struct {
-	programs   []string // the folders of main packages
-	otherFiles []string // patterns of files that are not Go; each is in the first list of which it is no boundary
+	programs []string // the folders of main packages
+	// Glob patterns for the source files that are not Go. Each such file joins the first list that does not exclude it
+	// as a boundary.
+	otherFiles []string
 	questions  []question
-	boundaries []claim // of every list
+	boundaries []claim // code at which the searches for all questions stop
 }
 
 var ourRules = rules{programs: hostPrograms, otherFiles: hostOtherFiles,
@@ -59,24 +63,24 @@ func (r rules) boundariesOf(list int) []string {
 type File struct {
 	Path    string // from the top of the repository; a library's module path
 	Lines   int
-	List    int // the number of the first list that needs it; 0 if it can only take access away
-	Reached int // the lines of the declarations that this list needs
+	List    int // the number of the list that the file is in; 0 if it is in none, because it cannot give access
+	Reached int // how many of the file's lines are in declarations that its list's search reached
 }
 
 // GivesAccess reports whether the file is in any list.
 func (f File) GivesAccess() bool { return f.List > 0 }
 
-// Lists is the trusted code.
+// Lists is the result of Derive. It says which list of trusted code, if any, each file and library is in.
 type Lists struct {
 	Files     []File // all that the programs use, sorted by path
 	Libraries []File
 
-	// Stale has the entry points and boundaries that name nothing.
+	// Stale lists the entry points and boundaries whose names match no existing code.
 	Stale []string
 
 	rules    rules
 	graph    *graph
-	searches []*reach // one per question; each includes everything that the previous search reached
+	searches []*reach // The search for each question, in order. Each search also reaches everything that the previous search reached.
 }
 
 // Derive computes the lists for the repository at root.
@@ -133,7 +137,8 @@ func (g *graph) named(names []string) (found []*declaration) {
 	return found
 }
 
-// addGoFiles puts into a list the files that a search reaches and that no earlier list has.
+// addGoFiles adds the Go files that a search reached to the list with the given number. It skips files that are already
+// in an earlier list.
 func (l *Lists) addGoFiles(list int, found *reach) {
 	files := map[string]File{}
 	for _, d := range found.order {
@@ -182,8 +187,8 @@ func (l *Lists) findStale() {
 	}
 }
 
-// addLibraries adds every module that the programs link. A module is in the first list whose code refers to one of its
-// packages, or to a package that imports one.
+// addLibraries fills l.Libraries with every third-party module that the programs link. Each module is assigned to the
+// first list whose code uses it, either directly or through another library.
 func (l *Lists) addLibraries() error {
 	modules := map[string]File{}
 	for _, p := range l.graph.packages {

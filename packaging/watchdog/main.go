@@ -29,7 +29,8 @@ func main() {
 		log.Fatal(err)
 	}
 
-	// Handling these also keeps the tests from inheriting them as ignored, from nohup or a background job.
+	// Catch these signals to forward them to go test. Catching them also resets them to their defaults in the tests.
+	// Otherwise, under nohup or in a background job, the tests would start with some of them ignored.
 	isUnderNohup := signal.Ignored(syscall.SIGHUP)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)

@@ -28,8 +28,9 @@ type Owner struct {
 	Subject string           `json:"subject,omitzero"`
 }
 
-// OwnersOf returns all identities of a grant's holder. A new account is bound to the first identity. An SSO user who is
-// later added to the policy keeps their account if the policy names their OIDC subject.
+// OwnersOf returns all identities of the user who holds a grant: their name in the policy, if they are listed, and then
+// their OIDC subjects. A new account records the first identity as its owner, but any of them can match an existing
+// account. So an SSO user who is later added to the policy keeps their account, if the policy names their OIDC subject.
 func OwnersOf(chain policy.Chain, g broker.Grant) (owners []Owner) {
 	doc := chain.Current()
 	entry, listed := doc.People[g.Person]
@@ -55,7 +56,7 @@ type Binding struct {
 // Files holds the paths of a host's account files.
 type Files struct {
 	Bindings string // directory with a file for each uid that Make has assigned
-	Noted    string // directory with a file for each local account that an SSO user had a grant for, unless Make created the account
+	Noted    string // directory of marker files for existing local accounts that SSO users have had grants for; see Note
 	Passwd   string
 	Shadow   string
 }
@@ -115,17 +116,21 @@ func (f Files) Made() (system.Passwd, error) {
 
 // MadeNames returns the names of the accounts that Made finds, even if a file cannot be read.
 func (f Files) MadeNames() (names []statement.Account) {
-	made, _ := f.Made() // doctor reports the error, and the PAM module still refuses logins without a grant
+	// Ignoring the error is safe: pim-hostd doctor reports it, and the PAM module refuses logins without a grant even
+	// to an account that is missing from this list.
+	made, _ := f.Made()
 	for _, account := range made {
 		names = append(names, statement.Account(account.Name))
 	}
 	return names
 }
 
-// Unbound returns an error, by account name, for each created account whose binding is lost or damaged. No grant gives
-// access to such an account.
+// Unbound finds the accounts that pim-ssh created but whose owner is unknown, because the binding file is lost or
+// damaged. It returns the read error for each account name. No grant gives access to such an account.
 func (f Files) Unbound() map[string]error {
-	made, _ := f.Made() // errors show up elsewhere: readBinding fails for the same cause, and doctor reads passwd itself
+	// Ignore the error. If the bindings are unreadable, readBinding fails below. If passwd is unreadable, pim-hostd
+	// doctor reports that.
+	made, _ := f.Made()
 	unbound := map[string]error{}
 	for _, account := range made {
 		if _, err := f.readBinding(account.UID); err != nil {
@@ -161,8 +166,9 @@ func (f Files) boundToAnother(account statement.Account, uid uint32, owner Owner
 	return err
 }
 
-// Note marks a local account as belonging to an SSO user, because it would otherwise look like a service account. It
-// does nothing if the account is not in Passwd or was created by Make.
+// Note writes a marker file that tells the PAM module that a local account belongs to an SSO user. The policy does not
+// list that account, so it would otherwise look like a service account. Note does nothing if the account is not in
+// Passwd or was created by Make.
 func (f Files) Note(account statement.Account) (isNew bool, err error) {
 	passwd, err := system.ReadPasswd(f.Passwd)
 	local, found := passwd.Find(string(account))

@@ -101,13 +101,17 @@ func (m Maker) Make(ctx context.Context, o Order) error {
 func (o Order) check() error {
 	const first = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 	name := string(o.Account)
-	folded := string(o.Account.Folded()) // sudo ignores the case of group names
+	// The account gets a group of the same name. Compare it in lower case, because sudo ignores the case of group
+	// names.
+	folded := string(o.Account.Folded())
 	switch {
 	case len(o.Owners) == 0:
 		return fmt.Errorf("the account %q would have no owner", name)
 	case name == "" || len(name) > 32 || !strings.Contains(first, name[:1]) || strings.Trim(name, first+"0123456789.-") != "":
 		return fmt.Errorf("invalid name %q: it must be a letter or _, followed by at most 31 letters, digits, _, - or dots", name)
-	case policy.RootEquivalent(policy.UnixGroup(folded)) != "": // a package that is installed later would adopt the group
+	// Refuse a name such as docker even if no such group exists yet. A package that is installed later would use the
+	// account's group as its privileged group.
+	case policy.RootEquivalent(policy.UnixGroup(folded)) != "":
 		return fmt.Errorf("a group named %s is equivalent to root: give the user a different account name", name)
 	case strings.HasPrefix(folded, formerPrefix):
 		return fmt.Errorf("names that begin with %s are reserved: give the user a different account name", formerPrefix)
@@ -157,7 +161,9 @@ func (m Maker) complete(ctx context.Context, r *record, claimed ClaimTime) error
 	}
 	err := step(ctx, r)
 	r.IsComplete = err == nil
-	if claimed.isAfter(r.Claimed) { // update the time even after a failure, because the account already has the name
+	// Record when the identity provider supplied this name. Do so even if the step failed, because the account has the
+	// name by now.
+	if claimed.isAfter(r.Claimed) {
 		r.Claimed = claimed
 	}
 	return errors.Join(err, m.saveState(r))
@@ -178,7 +184,8 @@ func (m Maker) create(ctx context.Context, r *record) error {
 		return err
 	}
 
-	// The password is "*", because sshd and PAM may take "!" for a locked account. No password expires or can be set.
+	// Disable the password with "*" rather than "!", which sshd and PAM may treat as a locked account. The user cannot
+	// set a password, and password expiry is turned off.
 	_, err = system.Run(ctx, nil, "useradd", "--uid", id, "--gid", id, "--no-log-init", "--create-home", "--home-dir", r.Home,
 		"--shell", "/bin/bash", "--comment", madeComment, "--password", "*", "--expiredate", "", "--inactive", "-1",
 		"--key", "PASS_MAX_DAYS=-1", "--key", "HOME_MODE=0700", "--", name)
@@ -196,7 +203,8 @@ func (m Maker) repair(ctx context.Context, r *record) error {
 		return err
 	}
 
-	if info, err := os.Stat(r.Home); err == nil && r.owns(info) { // an administrator may have replaced the home with a symlink
+	// Use Stat rather than Lstat, because an administrator may have replaced the home directory with a symlink.
+	if info, err := os.Stat(r.Home); err == nil && r.owns(info) {
 		return nil
 	}
 	_ = syscall.Rmdir(r.Home) // useradd can leave an empty directory that root owns; Mkdir reports any other problem
@@ -207,7 +215,8 @@ func (m Maker) repair(ctx context.Context, r *record) error {
 		return err
 	}
 
-	// The user may be logged in, so root must not write into the directory.
+	// Copy the files as the user. The user owns the directory and may be logged in and changing it, so it is not safe
+	// for root to write there.
 	asUser := system.Runner{Attr: &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: r.uid, Gid: r.uid}}}
 	_, err = asUser.Run(ctx, "cp", "--recursive", "/etc/skel/.", r.Home)
 	return err

@@ -20,8 +20,9 @@ type record struct {
 	login statement.Account // the account's name in /etc/passwd; "" if the uid is not there
 }
 
-// state is stored beside the binding, because release 0.3.0 refuses a binding with other fields. It has no say in who
-// owns an account, so a missing or damaged file counts as the zero value.
+// state holds further details of an account. It has a file of its own next to the binding file, because release 0.3.0
+// rejects a binding with unknown fields. It does not affect who owns the account, so a missing or damaged file is read
+// as the zero value.
 type state struct {
 	Home       string    `json:"home"`
 	Claimed    ClaimTime `json:"claimed,omitzero"`
@@ -40,9 +41,10 @@ func (f Files) readState(uid uint32) (s state) {
 	return s
 }
 
-// NeedsRepair reports whether Make created an account and may not have finished with it. It reads only files in /etc.
+// NeedsRepair reports whether pim-ssh created an account but has not marked it as complete, for example because Make
+// was interrupted. It reads only files in /etc.
 func (f Files) NeedsRepair(account statement.Account) bool {
-	made, _ := f.Made() // CheckOwner reports what cannot be read
+	made, _ := f.Made() // CheckOwner reads the same files, and reports any error
 	local, found := made.Find(string(account))
 	return found && !f.readState(local.UID).IsComplete
 }

@@ -21,17 +21,20 @@ const formerPrefix = "pim-former-"
 // ClaimTime is when an identity provider supplied an account name. The newest name wins, so that a replayed grant does
 // not undo a rename.
 type ClaimTime struct {
-	SignedIn  statement.Time `json:"signed_in,omitzero"`
-	Requested statement.Time `json:"requested,omitzero"` // a provider may issue many tokens for one login
+	SignedIn statement.Time `json:"signed_in,omitzero"`
+	// The time of the request; breaks ties, because one SSO login can yield many tokens.
+	Requested statement.Time `json:"requested,omitzero"`
 }
 
 func (c ClaimTime) isAfter(other ClaimTime) bool {
 	return cmp.Or(cmp.Compare(c.SignedIn, other.SignedIn), cmp.Compare(c.Requested, other.Requested)) > 0
 }
 
-// planRenames returns the user's existing account, or nil if they need a new one. It also returns the other accounts
-// that must give up the name. A user may have several accounts, because release 0.3.0 created one for each name. The
-// account with the wanted name is preferred, and otherwise the last in the list.
+// planRenames works out how to give the name o.Account to a user. It returns the user's existing account as own, or nil
+// if they need a new account. In others it returns other users' accounts that have the name now, and must be renamed.
+//
+// A user may own several accounts, because release 0.3.0 created one for each name. Then own is the account that
+// already has the wanted name, or else the last in the list.
 func (m Maker) planRenames(all []record, o Order) (own *record, others []*record, err error) {
 	for _, r := range all {
 		isOwn := slices.Contains(o.Owners, r.Owner)
@@ -40,7 +43,8 @@ func (m Maker) planRenames(all []record, o Order) (own *record, others []*record
 		case isOwn && (hasName || (o.isFromSSO() && (own == nil || !own.hasName(o.Account)))):
 			own = &r
 		case !hasName:
-		case o.isFromSSO() && r.Owner.Issuer == o.Owners[0].Issuer: // a provider can reassign only its own names
+		// Another user has the name. It can be taken from them only if the same identity provider gave it to them.
+		case o.isFromSSO() && r.Owner.Issuer == o.Owners[0].Issuer:
 			others = append(others, &r)
 			err = cmp.Or(err, o.checkMayRename(r))
 		default:
@@ -66,15 +70,16 @@ func (o Order) checkMayRename(r record) error {
 	return nil
 }
 
-// rename gives an account a name, which it may have already, and marks it as incomplete.
+// rename marks an account as incomplete, and then renames it. The new name may be the same as the current name.
 func (m Maker) rename(ctx context.Context, r *record, to statement.Account) error {
 	r.IsComplete = false
 	if err := m.saveState(r); err != nil {
 		return err
 	}
 
-	// usermod updates passwd, shadow and group one by one, and an earlier run may have been killed in between. So first
-	// restore the name in the binding, which gives the account back its expiry date and groups.
+	// Rename in two steps: first back to the name that the binding file has, and then to the new name. The first step
+	// undoes an earlier usermod that was killed after it had updated passwd, but not shadow and group. Otherwise the
+	// account would lose its expiry date and groups.
 	for _, name := range []statement.Account{r.Account, to} {
 		if err := m.setName(ctx, r, name); err != nil {
 			return err

@@ -14,7 +14,8 @@ import (
 // MaxAccounts is the maximum number of accounts that a host creates. Deleted accounts count too.
 const MaxAccounts = 10_000
 
-// MinUID is the lowest uid of a created account. Below it, useradd would hand out the uid of a deleted account again.
+// MinUID is the lowest uid for accounts that pim-ssh creates. It is above the range from which useradd picks uids by
+// default, so that useradd does not reuse the uid of an account of ours that was deleted.
 const MinUID = 60_001
 
 // defaultUIDs lie above subordinate ids, and above sssd's and FreeIPA's default ranges.

@@ -91,7 +91,7 @@ type Config struct {
 	// ApplyPolicy updates /etc to match the saved policy. It is called after each new revision, one call at a time, and
 	// may be nil.
 	ApplyPolicy func(ctx context.Context) error
-	// StateChanged is set when IsApplyingPolicy may have changed. It may be nil.
+	// StateChanged is signalled when the result of Agent.IsApplyingPolicy may have changed. It may be nil.
 	StateChanged clock.Event
 	// Watchdog is called every 1 to 30 s for as long as the loop makes progress. It may be nil.
 	Watchdog func()
@@ -129,7 +129,8 @@ type Agent struct {
 	applying sync.Mutex                    // one call of ApplyPolicy at a time
 	applied  atomic.Pointer[appliedPolicy] // nil until the first check by applyPolicies
 
-	// writeRulesFile is sudoers.Tools.WriteRules. TestLyingBrokers replaces it, because it starts two programs.
+	// writeRulesFile writes a grant's sudoers file. It is a field so that TestLyingBrokers can avoid the real function,
+	// sudoers.Tools.WriteRules, which starts two programs for each call.
 	writeRulesFile func(sudoers.Tools, context.Context, string, broker.Grant) error
 
 	// maxConnections is how many sessions may keep their connection to the agent open. Above this limit, sudo must ask
@@ -149,8 +150,8 @@ const (
 	sessionsDir = "sessions"
 )
 
-// New returns an agent, after ending the grants that expired while none was running. The units and timers that an agent
-// creates outlive it, so access expires without it.
+// New creates an agent, and cleans up the grants that expired while no agent was running. The systemd units and timers
+// that an agent creates keep working after it exits, so access expires on time even then.
 func New(ctx context.Context, c Config) (*Agent, error) {
 	a := &Agent{
 		config:         c,
@@ -214,8 +215,8 @@ func (a *Agent) prepareRunDir() error {
 }
 
 // Run serves the sockets, opens and ends grants, and runs the caller's tasks until ctx ends. The tasks can be slow to
-// stop, so the agent keeps answering until they have. That shortens the time for which logins wait in the socket for
-// the next agent.
+// stop, so the agent keeps answering sshd and sudo until all tasks have returned. During a restart, logins then spend
+// less time waiting for the new agent.
 func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Context)) error {
 	a.status = s.Status
 	ctx, stop := context.WithCancel(ctx)

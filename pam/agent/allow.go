@@ -89,7 +89,9 @@ func (a *Agent) toAnswer(service, user string, p *system.Peer, v verdict) wire.A
 		return answer
 	}
 
-	account, invalid := statement.ParseAccount(user) // an invalid name is reported only in the reason, which quotes it
+	// If the name is invalid, account is empty. The report then has the name only in its reason text, where it is
+	// quoted.
+	account, invalid := statement.ParseAccount(user)
 	log := a.log.With("service", service, "account", user, "pid", p.PID, "uid", p.RealUID, "why", v.why)
 	if !a.IsEnforcing() {
 		// In observe mode the module asks about every login, including those that would never need a grant.
@@ -114,7 +116,7 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	}
 	if err != nil {
 		if a.shouldAskAgain(q, g.Stem, err, isCatchingUp) {
-			return wire.Answer{Seconds: 1} // a refusal, after which pim-principals asks again
+			return wire.Answer{Seconds: 1} // in a refusal, a nonzero Seconds tells pim-principals to retry
 		}
 		return wire.Answer{Text: a.reportRefusedCertificate(q, p, g.Stem, err)}
 	}
@@ -122,8 +124,9 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
 	err = a.checkRecording(&s)
 	if err != nil && a.IsEnforcing() {
-		// The refusal is left to PAM, which can tell the user why. It is reported here, because PAM's account phase
-		// does not learn whose login it is.
+		// The required recording is impossible. Accept the certificate anyway, and let PAM refuse the login next,
+		// because PAM can tell the user why. Report the refusal now, because PAM's account phase does not know which
+		// user is logging in.
 		a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
 	}
 	return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
@@ -163,7 +166,7 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 			if err == nil {
 				return verdict{allow: true, left: left, grant: g.Stem}
 			}
-			if !errors.Is(why, errNotOpen) { // retryWhenOpen must see this reason, whatever others there are
+			if !errors.Is(why, errNotOpen) { // never overwrite errNotOpen, which makes retryWhenOpen wait and retry
 				why = err
 			}
 		}
@@ -188,8 +191,8 @@ func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, v
 	s := a.Snapshot()
 	hint := "ssh " + text.ShellWord(string(account)+"@"+string(s.Host.Name))
 	if len(grants) == 0 {
-		// The PAM module asks only if it saw a group membership from a grant, so that membership is being added or
-		// removed right now.
+		// The PAM module asks about this account only if it saw that a grant has added it to a group. We know of no
+		// such grant, so the membership must be in the middle of being added or removed.
 		return nil, deny(fmt.Errorf("a grant is changing the groups of %q right now", account), hint)
 	}
 
@@ -213,8 +216,8 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	account := statement.Account(q.User)
 	session := system.Session{Service: q.Service, Account: account}
 
-	// Check for a grant's certificate first. The personal-account case below checks no certificate, and brokers can
-	// sign any certificate.
+	// Handle a login with a grant's certificate first. It must not reach the isPersonal case below, which does not
+	// verify certificates: a compromised broker could then log in with a certificate that it signed itself.
 	keys := grantCertificates(q.AuthInfo)
 	claimsOwnAccount := len(keys) > 0 && !a.isGrantOnly(account)
 	if claimsOwnAccount {
@@ -243,8 +246,9 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
 }
 
-// openOwnLogin decides a login that uses a grant's certificate for an account that no role names. Other authentication
-// methods may accompany the certificate, because the host's own sshd settings apply to such an account.
+// openOwnLogin decides a login with a grant's certificate to an account that no role names, which must be the user's
+// own account. The login may have used further authentication methods, such as a password, because the host's own sshd
+// settings apply to such an account.
 func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.Session, p *system.Peer) verdict {
 	cert, err := certs.Parse([]byte(keys[0]))
 	if len(keys) > 1 {
@@ -276,10 +280,11 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 	return a.moveIntoUnit(grants, session, p)
 }
 
-// startSudo decides PAM's account phase for sudo. The real caller must hold an active grant with a sudo rule on this
-// host. PAM cannot see which rule matched: sudoers decides that, and may still refuse the command.
+// startSudo decides whether sudo may pass PAM's account phase. The user who ran sudo must hold an active grant with a
+// sudo rule on this host. The command is not checked here, because PAM cannot see which rule matched. sudo checks it
+// against sudoers, and may still refuse it.
 //
-// The session starts at once, so that the module need not ask again in open_session.
+// startSudo also starts the session, which saves the PAM module a second query in open_session.
 func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
 	c, err := a.sudoCaller(cmp.Or(q.RUser, q.User), p) // with rootpw or targetpw, User is not the caller
 	if err != nil {
@@ -297,8 +302,9 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 	}
 	reported := live[0].Stem
 
-	// The caller can fake the command line, so it is used only to narrow the grants and accounts in this answer. If
-	// sudo then runs the command as another account, the PAM module asks again in open_session.
+	// Guess the target account and command from sudo's command line. The caller can fake that, so the guess may only
+	// narrow the grants and accounts that this answer allows. If sudo then runs the command as another account, the PAM
+	// module asks again in open_session.
 	cmdline := p.Cmdline()
 	run, known := sudoers.ParseCmdline(cmdline)
 	as := a.runAs(live, run.As)
@@ -326,14 +332,17 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 	}
 	session := system.Session{Service: q.Service, Connected: staysConnected, Caller: c.account, Cmdline: cmdline}
 	v := a.moveIntoUnit(live, session, p)
-	if staysConnected { // otherwise only open_session can tell the agent that the run began
+	// Setting runAs lets the PAM module skip its query in open_session. That needs the connection to stay open, because
+	// the agent would otherwise never learn that the command has started.
+	if staysConnected {
 		v.runAs = as
 	}
 	return v
 }
 
-// openSudo decides open_session for sudo. It identifies the caller again, because `sudo -b` opens the session in a
-// child of the process that asked in the account phase. The real uid is the caller's here too.
+// openSudo decides whether sudo may pass PAM's open_session step. It identifies the caller again, because with `sudo
+// -b` this query comes from a child of the process that asked in the account phase. As in that phase, the process's
+// real uid is that of the user who ran sudo.
 func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	c, err := a.sudoCaller(q.RUser, p)
 	if err != nil {
@@ -370,8 +379,9 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verd
 	return a.moveIntoUnit(live, session, p)
 }
 
-// moveIntoUnit starts a session under grants that its caller has checked. An enforcing host allows the session only
-// once the process is in the unit of the grant that ends first, where systemd will kill it without the agent's help.
+// moveIntoUnit starts a session under the given grants, which must already have been checked. It moves the process into
+// the systemd unit of the grant that ends first, so that systemd kills it on time even without the agent. An enforcing
+// host allows the session only if that move succeeds.
 func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.Peer) verdict {
 	if !a.IsEnforcing() {
 		return verdict{allow: true} // observe mode must not end sessions, so it moves no process
@@ -384,8 +394,9 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 		return deny(err, "").under(grants[max(0, demands)].Stem)
 	}
 
-	// Hold each grant's gate lock until the session is registered, so that no grant can end in between and miss the
-	// session. This cannot deadlock: only the agent's loop takes these locks for writing, one at a time.
+	// Read-lock each grant's window until the session is registered. Otherwise a grant could end meanwhile, and its
+	// cleanup would not kill this session. Holding several locks cannot deadlock: only the agent's loop takes them for
+	// writing, one at a time.
 	var held []*window
 	for _, g := range grants {
 		held = append(held, cmp.Or(a.windows.find(g.Stem), &window{stem: g.Stem}))

@@ -15,12 +15,12 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// verdict is the decision on a question, with its reasons. The zero verdict denies, and only allow.go makes one that
-// allows.
+// verdict is the agent's decision on a query from sshd or sudo, with its reasons. The zero value denies. Only code in
+// allow.go may set the allow field.
 type verdict struct {
 	allow bool
 	left  time.Duration // how long the session may last, if a grant allows it
-	grant broker.Stem   // the grant that allows the session, or that a refused caller is known to hold
+	grant broker.Stem   // the grant that allows the session; in a denial, the refused user's grant, if known
 	// started is the session that the calling process was moved into. Its Stem is empty if the process was not moved.
 	started     system.Session
 	runAs       string // in sudo's account phase: the accounts that the session may run commands as
@@ -57,7 +57,8 @@ func (a *Agent) timeLeft(s ledger.Snapshot, g broker.Grant, part finding.Part) (
 	return s.Remaining(open.sessionsEnd), nil
 }
 
-// mayStart holds the checks of timeLeft that depend only on the ledger.
+// mayStart returns an error if the ledger does not let a grant start a session now. Unlike timeLeft, it does not check
+// that the grant is set up on this host.
 func (a *Agent) mayStart(s ledger.Snapshot, part finding.Part, g broker.Grant) error {
 	if err := s.MayStartPart(part, g); err != nil {
 		return err
@@ -93,8 +94,8 @@ func (a *Agent) isGrantOnly(account statement.Account) bool {
 	return false
 }
 
-// isPersonal reports whether an account is a user's own, and no role for this host names it. The account of a user whom
-// the policy does not list is known only while their grant is open.
+// isPersonal reports whether an account is a user's personal account that no role for this host names. The account of
+// an SSO user who is not listed in the policy is recognised only while that user has an open grant.
 func (a *Agent) isPersonal(account statement.Account) bool {
 	return account != "" && (a.belongsToListedUser(account) || len(a.openGrants.forHolder(account)) > 0) && !a.isGrantOnly(account)
 }

@@ -29,8 +29,9 @@ func (a *Agent) setApplied(now appliedPolicy) {
 	}
 }
 
-// loginsDir, in RunDir, has an empty file for each account to which roles give logins. The PAM module asks the agent about
-// these before it looks at the state directory, whose disk may hang. No verdict depends on the files.
+// loginsDir, in RunDir, has an empty file for each account that a role allows logins to. If an account has a file
+// there, the PAM module asks the agent straight away, without first reading the state directory, whose disk may hang.
+// The files never change whether a login is allowed.
 const loginsDir = "logins"
 
 func (a *Agent) listLogins(logins map[statement.Account]bool) {

@@ -34,7 +34,8 @@ func (a *Agent) expectStart() {
 	}
 }
 
-// keepCgroupLockFast runs until ctx ends. It changes nothing on the machine, so it ignores errors.
+// keepCgroupLockFast moves the agent into its own cgroup every few milliseconds while a login or sudo run is likely,
+// until ctx ends. These moves only make the next real move faster, so errors are ignored.
 func (a *Agent) keepCgroupLockFast(ctx context.Context) {
 	procs, err := unix.Open(a.config.OwnProcs, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -62,8 +63,8 @@ func (a *Agent) keepCgroupLockFast(ctx context.Context) {
 	}
 }
 
-// OwnProcs returns the path of cgroup.procs for this process's own cgroup. Writing 0 to it takes the kernel's lock
-// without changing any cgroup.
+// OwnProcs returns the path of the cgroup.procs file of this process's cgroup. Writing 0 to it moves the process to
+// where it already is, which exercises the kernel's cgroup lock and changes nothing; see keepCgroupLockFast.
 func OwnProcs(trees []system.Hierarchy) (string, error) {
 	data, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {

@@ -21,8 +21,10 @@ import (
 // it on the user's terminal, in sudo's output when the command exits, and in the report of the grant's end.
 
 const (
-	daemonPause = 2 * time.Second // the interval between searches for daemons; the agent's other loops wake up at the same time
-	daemonAge   = time.Second     // processes younger than this are ignored, because they may be about to exit
+	// daemonPause is the interval between searches for daemons. The agent's other polling loops use the same interval,
+	// so that they all wake up together.
+	daemonPause = 2 * time.Second
+	daemonAge   = time.Second // processes younger than this are ignored, because they may be about to exit
 )
 
 func daemonNotice(found []system.Stat, grant broker.Stem) string {
@@ -113,8 +115,8 @@ func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) m
 	return told
 }
 
-// daemonsAtEnd returns the daemons in sessions that are about to be killed. It waits only briefly for systemd to take
-// over a DHCP client.
+// daemonsAtEnd returns the daemons in sessions that are about to be killed. It first tries to save a DHCP client among
+// them (see keepDHCPClient), with a short timeout so as not to delay the kill.
 func (a *Agent) daemonsAtEnd(sessions map[string]system.Cgroup) (found []system.Stat) {
 	ctx, cancel := context.WithTimeout(context.Background(), expiry.TerminateAfter)
 	defer cancel()
@@ -126,8 +128,9 @@ func (a *Agent) daemonsAtEnd(sessions map[string]system.Cgroup) (found []system.
 	return found
 }
 
-// notesOnEnd returns notes for the report of a grant's end: which daemons were stopped, and under which other grant a
-// job of the holder could still be running.
+// notesOnEnd returns notes for the report that a grant has ended. One note names the daemons that were stopped. For a
+// grant that ended early, another note warns if a different user still has a session in the same account, because jobs
+// that were started in that user's tmux or screen keep running.
 func (a *Agent) notesOnEnd(g ledger.Grant, stopped []system.Stat) (notes []string) {
 	if len(stopped) > 0 {
 		notes = append(notes, "stopped background processes: "+daemons.Names(stopped))

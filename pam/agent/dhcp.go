@@ -29,7 +29,8 @@ func (a *Agent) keepDHCPClient(ctx context.Context, s system.Session, all daemon
 	return remaining
 }
 
-// keepCustodiansDHCPClients hands the DHCP clients of break-glass sessions to the system.
+// keepCustodiansDHCPClients moves any DHCP client that a break-glass session has started into a systemd scope of its
+// own, so that it is not killed with the session.
 func (a *Agent) keepCustodiansDHCPClients(ctx context.Context) {
 	units, _ := filepath.Glob(a.config.BreakglassCgroups) // the pattern is valid
 	for _, unit := range units {

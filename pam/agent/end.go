@@ -45,8 +45,9 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	isOver = isOver || refused != nil
 	withheld := s.WhyRoleWithheld(g.Grant)
 	if isOver && refused == nil && s.Remaining(w.sessionsEnd) > 0 {
-		// If the role is blocked, the sessions that an extension would keep running end too. That is final, because an
-		// expired grant cannot open again.
+		// The grant has expired, but an extension keeps its sessions running. If a finding now blocks the role, end
+		// those sessions too. Clean the grant up for good, because an expired grant cannot be reopened when the finding
+		// goes away.
 		refused = withheld
 	}
 	mustWithhold := !isOver && withheld != nil && !w.withheld
@@ -112,9 +113,12 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 	return longPause, nil
 }
 
-// withhold ends a grant's sessions if its role has "on_finding: withhold" and the host has another way to get
-// privileges. If the grant is an extension, sessions of the earlier grants are ended separately. The grant itself is
-// not over, so its saved deadline (the window file) is kept, and the grant cannot last longer when it opens again.
+// withhold suspends a grant and ends its sessions. It is called if the role has "on_finding: withhold" and a finding
+// shows that grants can be bypassed on this host. If the grant is an extension, the sessions of the earlier grants are
+// ended separately.
+//
+// The grant may reopen later. So its window file, which holds its deadline, is kept, and reopening cannot make it last
+// longer.
 func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 	if err := a.endAllButWindowFile(ctx, w); err != nil {
 		return fmt.Errorf("cannot end the sessions of a blocked grant: %w", err)

@@ -9,8 +9,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// mayBeExempt reports whether an account can be exempt for sudo, or for a key without a fixed command. pim-hostd
-// enforce makes the same check, but the agent must apply a new policy even before /etc has been updated.
+// mayBeExempt reports whether the policy lets host.yaml exempt an account, either for sudo or for an SSH key that may
+// run any command. pim-hostd enforce checks the same when it writes /etc. The agent checks again, so that a new policy
+// takes effect even before /etc has been updated.
 func (a *Agent) mayBeExempt(account statement.Account) bool {
 	if !a.isGrantOnly(account) {
 		return !a.isPersonal(account)
@@ -18,15 +19,16 @@ func (a *Agent) mayBeExempt(account statement.Account) bool {
 	host := a.ledger.Host()
 	for _, role := range a.Policy().Roles {
 		if role.SudoFrom == account && role.Hosts.Selects(host.Name, host.Labels) {
-			return false // the role's own sudo rules would be exempt too
+			return false // a role runs sudo from this account, so an exemption would skip the checks for its rules too
 		}
 	}
 	risk := finding.Finding{ID: finding.ExemptionReachable, Where: string(account)}
 	return !a.belongsToListedUser(account) && a.config.Accepts != nil && a.config.Accepts(risk)
 }
 
-// isExemptCaller reports whether a process may use sudo without a grant. If a role gives access to an exempt account,
-// the exemption is only for that account's services, and a process under a grant gets an error.
+// isExemptCaller reports whether host.yaml lets a process use sudo without a grant. An exempt account may also be one
+// that users reach through a role. Then only the account's services are exempt, and a process that runs under a grant
+// gets an error.
 func (a *Agent) isExemptCaller(account statement.Account, p *system.Peer) (bool, error) {
 	if !slices.Contains(a.config.Exempt(), account) || !a.mayBeExempt(account) {
 		return false, nil
@@ -58,8 +60,8 @@ func (a *Agent) exemptKeys(account statement.Account) []statement.Key {
 	return keys
 }
 
-// isExemptLogin reports whether sshd's SSH_AUTH_INFO_0 names one exempt key of the account and nothing else. sshd
-// forces the key's command; PAM does not see it.
+// isExemptLogin reports whether a login used only a key that host.yaml exempts for the account. authInfo is sshd's
+// SSH_AUTH_INFO_0. If the key is limited to one command, sshd enforces that; PAM cannot see the command.
 func (a *Agent) isExemptLogin(account statement.Account, authInfo string) bool {
 	return slices.ContainsFunc(a.exemptKeys(account), func(key statement.Key) bool {
 		return authInfo == "publickey "+string(key)+"\n"

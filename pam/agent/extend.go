@@ -18,11 +18,12 @@ import (
 // original's timers are moved to the later end in advance, so the agent need not be running when the original expires.
 
 const (
-	// maxUnitLife is the maximum lifetime of a unit, however often its grant is extended, because systemd fixes a
-	// unit's time limit when it starts. Expired grants are remembered for longer than this.
+	// maxUnitLife limits how long a grant's systemd unit, and so its sessions, can last through repeated extensions. A
+	// limit is needed because a unit's RuntimeMaxSec cannot be changed once it has started. The ledger keeps expired
+	// grants for longer than this.
 	maxUnitLife = 4 * policy.MaxWindow
-	// idleUnitLife is how long the unit of an expired but extended grant is kept if it has no sessions. Without this
-	// limit, a series of short extensions would keep a unit and two timers for each.
+	// idleUnitLife is how long after an extended grant expires its systemd unit is removed, if no sessions run in it.
+	// Otherwise each grant in a series of short extensions would keep a unit and two timers until the last one ends.
 	idleUnitLife = time.Minute
 )
 
@@ -56,7 +57,8 @@ func (a *Agent) lastExtension(s ledger.Snapshot, g broker.Grant) (best *broker.G
 			continue
 		}
 
-		// Like a running session, an extension that is already set up on this host is not checked again.
+		// Check the extension only if this host has not set it up yet. Once set up, it stays in effect even if new
+		// sessions are refused, just as a running session does.
 		hasLapsed := next.Tombstone != nil
 		if !hasLapsed && !a.windows.of(stem).onMachine &&
 			(s.MayExtend(next.Grant) != nil || a.ledger.CheckSigners(stem) != nil) {
@@ -88,7 +90,8 @@ func (w *window) setSessionsEnd(end clock.Deadline, extension *broker.Grant) {
 	}
 }
 
-// saveExtension saves the window file of an extension, even if its window has not begun. It does nothing for nil.
+// saveExtension saves an extension's deadline to its window file in /run, even if the extension has not started yet. It
+// does nothing if extension is nil.
 func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if extension == nil {
 		return nil
@@ -107,7 +110,9 @@ func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if err := a.saveWindowFile(w, *extension); err != nil {
 		return err
 	}
-	w.onMachine = true // set only after the file is saved, or a retry would move the timers without the file
+	// Set this only once the file is saved. Otherwise a retry would return early above, and the timers would be
+	// extended although the file is missing.
+	w.onMachine = true
 	return nil
 }
 
@@ -123,7 +128,9 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	}
 
 	if w.open != nil {
-		w.timersFor = 0 // forces the steps below to run until the sudo rules are removed
+		// Mark the timers as unverified, so that the early return below is skipped until the sudo rules have been
+		// removed.
+		w.timersFor = 0
 		a.log.Info("grant expired; its sessions continue under the extension", "grant", g.ID, "extension", extension.ID,
 			"until", sessionsEnd.Wall)
 	}
@@ -141,8 +148,9 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	return true, err
 }
 
-// endContinuedSessions ends the sessions that an extension kept running after their own grants expired. Those sessions
-// run in the expired grants' units. They must be gone before this host confirms that the extension has ended early.
+// endContinuedSessions is called when the extension g ends early. It ends the sessions of the earlier, expired grants
+// that g kept running, which are still in those grants' units. It reports whether that succeeded, because the host must
+// not confirm g's end before they are gone.
 func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g ledger.Grant) (isDone bool) {
 	isDone = true
 	for g.Extends != "" {
@@ -156,8 +164,8 @@ func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g l
 	return isDone
 }
 
-// moveSessions moves each session that this grant shares with others into the unit of the grant that ends first, so
-// that the unit's timers end the session on time even if the agent is down.
+// moveSessions handles the sessions that belong to both this grant and others. It moves each into the systemd unit of
+// whichever of its grants now ends first. That unit's timers then end the session on time, even if the agent is down.
 func (a *Agent) moveSessions(stem broker.Stem) error {
 	for _, s := range a.sessions.ofGrant(stem) {
 		first := a.firstToEnd(s)

@@ -20,7 +20,7 @@ const loginDelay = 5 * time.Second
 // account from them otherwise.
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && a.mayStart(s, "", g) == nil &&
-		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // a finding blocks only new memberships
+		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // a finding prevents joining, but does not end a membership
 	switch {
 	case want && w.joined && a.groups.FilesExist(w.membership):
 		if s.Boot < w.lateLoginsUntil {
@@ -57,9 +57,9 @@ func (a *Agent) leaveGroups(ctx context.Context, w *window) error {
 	return nil
 }
 
-// userdbFilesRemoved reports whether the userdb files for a grant's groups have disappeared. The grant's timers may
-// have removed them if the clock was set forward and back, so the timers must be set again before the files are
-// restored.
+// userdbFilesRemoved reports whether the userdb files that put the account in a grant's groups have disappeared. That
+// happens if the clock is set forward, so that the expiry timers fire and remove the files, and is then set back. So
+// the caller must set new timers before it restores the files.
 func (a *Agent) userdbFilesRemoved(w *window) bool {
 	return w.joined && !a.groups.FilesExist(w.membership)
 }

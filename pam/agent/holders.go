@@ -18,14 +18,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// If the policy does not list a grant's holder, the account name is only a claim by the identity provider. A directory
-// service may map many spellings to one uid, so the agent resolves the name and compares uids. That happens outside the
-// loop, because a directory service can hang. Unless the claim is accepted, the grant gives only the access that does
-// not need the user's own account.
+// For an SSO user who is not listed in the policy, the account name comes from the identity provider. We call that name
+// a claim, and check that it is not a reserved account, such as a role's or a listed user's. The check compares uids,
+// because a directory service may map many spellings of a name to one uid. It runs outside the agent's loop, because a
+// directory service can hang. Until the claim is accepted, the grant gives only the access that does not need the
+// user's own account.
 
 const (
-	// claimPatience is how long a new grant waits for its holder's account name to be checked, so that the grant
-	// usually has to be set up only once.
+	// claimPatience is how long the agent delays opening a new grant while the user's account name is being checked.
+	// After that, it opens the grant without the account, and has to set it up again when the check finishes.
 	claimPatience = 300 * time.Millisecond
 	// How long to wait before checking a claimed account name again. A new policy revision triggers a check at once.
 	refusedClaimPause  = 20 * time.Second
@@ -39,7 +40,7 @@ var errAccountTaken = errors.New("the identity provider must supply the user's o
 // claimCheck is the result of the last check of the account name that a grant claims for its holder.
 type claimCheck struct {
 	revision uint64
-	account  statement.Account // the account that the check assigned to the grant
+	account  statement.Account // the account on this host that the claimed name resolved to; "" if none
 	nextAt   time.Duration     // boottime of the next check
 	reported string            // the error that was last reported
 }
@@ -49,9 +50,9 @@ func needsAccount(g broker.Grant) bool {
 	return (len(g.Sudo) > 0 && g.SudoFrom == "") || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
 }
 
-// untilClaimIsChecked returns how much longer to wait for the holder's account name to be checked before opening a
-// grant. After a restart the wait is longer if the holder is in the grant's groups, because opening the grant without
-// those groups would end the holder's sessions.
+// untilClaimIsChecked returns how much longer to delay opening a grant whose account name is still being checked. The
+// delay is longer if the user is already in the grant's Unix groups, as after a restart of the agent. Opening the grant
+// without the account would remove those groups, and so kill the user's sessions.
 func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Duration {
 	if g.Claim == nil || g.IsClaimChecked || !needsAccount(*g.Claim) {
 		return 0
@@ -79,8 +80,8 @@ func (a *Agent) checkClaims(ctx context.Context) {
 	}
 }
 
-// checkDueClaims checks each claimed account name whose check is due. It returns the latest result for each grant that
-// has not ended.
+// checkDueClaims checks the users' account names in all grants that have not ended, except where the previous result is
+// still fresh. It takes the previous results, and returns the new results by grant.
 func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claimCheck) map[broker.Stem]claimCheck {
 	s := a.Snapshot()
 	checks := map[broker.Stem]claimCheck{}
@@ -89,7 +90,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 
 	for _, g := range a.ledger.Claims() {
 		current, _ := a.ledger.Lookup(g.Stem)
-		g.Account = current.Account // an earlier check in this round may have renamed the account
+		g.Account = current.Account // use the latest name, because an earlier iteration may have renamed the account
 		last := before[g.Stem]
 		checks[g.Stem] = last
 		isFresh := g.IsClaimChecked && last.account == g.Account && last.revision == s.Chain.Ref().Revision && s.Boot < last.nextAt
@@ -137,7 +138,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 type otherAccounts struct {
 	whose map[statement.Account]string // why each account named in the policy or host.yaml is reserved
 	found system.Passwd                // the reserved accounts that exist on this host
-	err   error                        // the error from looking up the reserved accounts
+	err   error                        // set if looking up these accounts in the name service failed
 }
 
 func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherAccounts {

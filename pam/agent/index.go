@@ -64,8 +64,8 @@ func newIndex() *index {
 // lookupPatience is how long the loop waits for the uid of a grant's account.
 const lookupPatience = 100 * time.Millisecond
 
-// add indexes a grant that was opened, replacing any earlier entry. If the name service is slow, the grant can be found
-// by account name at once, and by uid once the lookup has finished.
+// add adds an open grant to the index, replacing any earlier entry. It looks up the account's uid in the background,
+// because the name service may be slow. Until that finishes, the grant can be found only by account name.
 func (x *index) add(g broker.Grant, lookup func(statement.Account) (uint32, error)) {
 	keys := indexKeys{caller: g.SudoCaller(), holder: g.Account, logins: g.Accounts}
 	x.mu.Lock()
@@ -146,7 +146,8 @@ func (x *index) forHolder(account statement.Account) []broker.Stem {
 	return slices.Collect(maps.Keys(x.byHolder[account]))
 }
 
-// forLogin returns a few of the grants that may let somebody log in to an account: one that allows it is enough.
+// forLogin returns open grants that allow logins to an account. It returns at most eight, because the caller needs to
+// find only one that is usable.
 func (x *index) forLogin(account statement.Account) []broker.Stem {
 	const few = 8
 	x.mu.RLock()

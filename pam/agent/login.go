@@ -33,7 +33,7 @@ func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert 
 // With an error, it returns the grant only if the certificate matched it. A forged certificate must not get a refusal
 // reported under an innocent user's name.
 func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
-	// The certificate names a grant that users' own signatures prove, and that has not ended.
+	// Check that the certificate names a grant whose signatures this host has verified, and that has not ended.
 	if len(cert.ValidPrincipals) != 1 {
 		return ledger.Grant{}, fmt.Errorf("the certificate has %d principals, but a grant's certificate has exactly one", len(cert.ValidPrincipals))
 	}
@@ -46,12 +46,13 @@ func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (le
 		return ledger.Grant{}, err
 	}
 
-	// The grant gives this account.
+	// Check that the grant allows logging in to this account.
 	if err := a.checkGivesLogin(g, account); err != nil {
 		return ledger.Grant{}, err
 	}
 
-	// The certificate is for a key that the holder named, and gives no more than the grant.
+	// Check that the certificate is for one of the keys that the user named for the grant, and allows no more than the
+	// grant does.
 	s := a.Snapshot()
 	want := certs.Want{
 		Principal:  g.Stem.Principal(),
@@ -65,7 +66,8 @@ func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (le
 		return ledger.Grant{}, fmt.Errorf("grant %s: %w", g.ID, err)
 	}
 
-	// The grant is active on this host, and the timers that end it exist.
+	// Check that no finding blocks the account, that the grant is active on this host, and that its expiry timers are
+	// set.
 	if err := s.Findings.WhyAccountWithheld(account, g.Grant); err != nil {
 		return g, err
 	}
@@ -91,7 +93,8 @@ func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger
 		return ledger.Grant{}, err
 	}
 	ca, err := statement.KeyOf(cert.SignatureKey)
-	_, blob, _ := strings.Cut(string(ca), " ") // sshd's %K is the base64, with or without a type before it
+	// q.CA is sshd's %K token: the CA key in base64, with or without the key type in front. Accept both forms.
+	_, blob, _ := strings.Cut(string(ca), " ")
 	isSameCA := q.CA == blob || q.CA == string(ca)
 	if err != nil || !isSameCA {
 		return ledger.Grant{}, errors.New("the CA that sshd passed is not the CA that signed the certificate")

@@ -32,8 +32,8 @@ func pauseAfter(failures int) time.Duration {
 	return backoff.Pauses{First: shortPause, Max: longPause}.After(failures)
 }
 
-// In a round that only the timer started, the loop pauses after each batch of grants. A login or sudo run then competes
-// with less than a millisecond of the loop's work, even with ten thousand grants.
+// In a routine round, which no event triggered, the loop sleeps for yieldPause after every batchSize grants. So even
+// with ten thousand grants, a login or sudo run competes with the loop for less than a millisecond.
 const (
 	batchSize  = 100
 	yieldPause = 200 * time.Microsecond
@@ -56,7 +56,7 @@ func (a *Agent) runLoop(ctx context.Context) {
 				a.log.Error("cannot reload the state directory; the grants and the policy in memory stay in effect", "error", err)
 			}
 		case <-a.clock.After(pause):
-			a.loop.isIdle = pause >= shortPause // a shorter pause means that a deadline is due
+			a.loop.isIdle = pause >= shortPause // after a shorter sleep, some deadline is due, so the next round is urgent
 		}
 	}
 }
@@ -77,7 +77,10 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	}
 	a.loop.extensions = a.ledger.Extensions()
 	a.loop.maySudo = a.accountsWithSudo()
-	a.checkNewRevision() // after accountsWithSudo, so that closing a grant briefly does not restore hidden sudo rules
+	// checkNewRevision may close a grant for a moment, so it must run after accountsWithSudo. Otherwise the account
+	// would seem to have no usable grant, and the hidden sudo rules of its other grants would be restored (see
+	// sudorules.go).
+	a.checkNewRevision()
 	pause := a.endSessionsWithoutRights(ctx)
 
 	var due []*window // the grants that must be opened or repaired
@@ -89,7 +92,9 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 			<-a.clock.After(yieldPause)
 		}
 		isStale := a.clock.Wall().Sub(s.Wall).Abs() > snapshotLife
-		if isStale { // most grants take a microsecond, but ending one can take half a second
+		// Refresh the snapshot only when it is old. Most grants take a microsecond to process, but ending one can take
+		// half a second.
+		if isStale {
 			s = a.Snapshot()
 			a.signalAlive(s.Boot)
 		}
@@ -117,7 +122,8 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 			break
 		}
 		a.signalAlive(s.Boot)
-		// After a policy revision, many grants may have to be reopened. Ending sessions must not wait for all of that.
+		// Keep ending sessions in between opening grants. After a policy revision many grants may have to be reopened,
+		// and sessions that must end cannot wait for all of them.
 		untilEnd := a.endIfOver(ctx, s, w)
 		untilOpen := a.openIfDue(ctx, w)
 		untilSessionCheck := a.endSessionsWithoutRights(ctx)

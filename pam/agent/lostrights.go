@@ -45,8 +45,8 @@ func (n *lostRights) add(session uint64, why string) {
 // restart, the agent compares the current policy with that revision.
 const checkedFile = "held.json"
 
-// readCheckedRevision reads checkedFile. If the file is missing, then either no session is older than the current
-// revision, or the previous agent did not write such a file.
+// readCheckedRevision returns the policy revision in checkedFile, or zero if the file is missing. That is not an error:
+// either all sessions started under the current revision, or the previous agent did not write this file.
 func (a *Agent) readCheckedRevision() (checked statement.PolicyRef) {
 	data, err := os.ReadFile(filepath.Join(a.config.RunDir, checkedFile))
 	if err == nil {
@@ -87,9 +87,9 @@ func (a *Agent) checkNewRevision() {
 	}
 }
 
-// withdrawRights finds the sessions that a new revision no longer allows. It first closes the grants whose roles lost
-// rights or changed their recording setting, so that no session can start under the old rules after the search. The
-// loop reopens those grants under the new rules.
+// withdrawRights queues for termination the sessions that a new policy revision no longer allows. First it stops new
+// sessions under each grant whose role has lost rights or changed its recording setting. Otherwise a session could
+// start under the old rules just after the search. The agent's loop then reopens those grants under the new rules.
 func (a *Agent) withdrawRights(before, now *policy.Document) {
 	roles := map[broker.Stem]statement.RoleName{}
 	for _, stem := range a.ledger.Stems() {
@@ -127,7 +127,8 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 	}
 }
 
-// ownLogin is the right to log in to the holder's own account, whatever that account is called.
+// ownLogin stands for the right to log in to one's own account. It names no account, because the name differs from user
+// to user.
 var ownLogin = right{}
 
 func rights(roles ...policy.Role) []right {
@@ -144,7 +145,8 @@ func rights(roles ...policy.Role) []right {
 	return all
 }
 
-// losesRight reports whether the roles of a session's grants have lost any right that could have allowed the session.
+// losesRight reports whether a policy change removed a right that a session may be using. before and now are the roles
+// of the session's grants, under the old and the new revision.
 func losesRight(s system.Session, before, now []policy.Role) bool {
 	return slices.ContainsFunc(missing(rights(before...), rights(now...)), func(r right) bool {
 		if s.Caller == "" {

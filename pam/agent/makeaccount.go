@@ -19,8 +19,8 @@ func (a *Agent) mayMakeAccount(g broker.Grant) bool {
 	return a.config.OwnAccounts != nil && g.OwnAccount == policy.OwnAccountCreate && a.IsEnforcing() && a.clock.Now() < g.Until
 }
 
-// makeAccount creates, renames or repairs the account of a grant's holder. Only the goroutine that checks claims calls
-// it, so no other claim is accepted meanwhile.
+// makeAccount creates, renames or repairs the account of the user who holds a grant. Only the checkClaims goroutine
+// calls it, so no other grant can be assigned the account name meanwhile.
 func (a *Agent) makeAccount(ctx context.Context, chain policy.Chain, g broker.Grant, others func() *otherAccounts) error {
 	order := accounts.OrderFor(chain, g)
 	if g.SignIn.ProvidersWord() {
@@ -34,7 +34,7 @@ func (a *Agent) makeAccount(ctx context.Context, chain policy.Chain, g broker.Gr
 	if err := a.checkNameIsUnused(g); err != nil {
 		return err
 	}
-	defer a.dropOldNames(ctx, g) // Make may fail after it has renamed the account
+	defer a.dropOldNames(ctx, g) // needed even if Make fails, because it may already have renamed the account
 	return a.config.OwnAccounts.Make(ctx, order)
 }
 
@@ -65,8 +65,8 @@ func (a *Agent) mayBeSetUp(stem broker.Stem) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// dropOldNames removes account names that no longer exist from the holder's grants. While sudo rules for an old name
-// remain, checkRulesUsed refuses sudo under the new name.
+// dropOldNames runs after a user's account may have been renamed. It clears the old name from that user's other grants,
+// which removes their sudo rules. If those rules stayed, checkRulesUsed would refuse sudo under the new name.
 func (a *Agent) dropOldNames(ctx context.Context, g broker.Grant) {
 	for _, other := range a.ledger.Claims() {
 		if other.Account == "" || other.Account == g.Account || !other.SignIn.SameSubject(g.SignIn) {

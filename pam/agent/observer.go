@@ -24,8 +24,8 @@ type Observer interface {
 	GrantOpened(broker.Grant)
 	// GrantClosed is called when a grant is over and its unit has no processes.
 	GrantClosed(broker.Stem)
-	// Recovered is called once, by New. isClosed says which grants closed while no agent ran, and works only until
-	// Recovered returns.
+	// Recovered is called once, when New has cleaned up after the previous agent. isClosed reports whether a grant
+	// ended while no agent was running. It must not be called after Recovered has returned.
 	Recovered(isClosed func(broker.Stem) bool)
 	// PrivilegesChanged is called when a policy was applied to /etc.
 	PrivilegesChanged()
@@ -43,7 +43,8 @@ func (a *Agent) reportRefusedCertificate(q *wire.Principals, p *system.Peer, gra
 	return RefusalText(err, a.suggestCommand("", account))
 }
 
-// reportUnusableAccount logs and reports why the holder of a grant cannot use their own account.
+// reportUnusableAccount logs why a grant's user cannot use their personal account on this host, and reports that to the
+// brokers.
 func (a *Agent) reportUnusableAccount(g broker.Grant, err error) {
 	why := fmt.Sprintf("%s cannot use the account %s: %v", g.Person, g.Account, err)
 	if errors.Is(err, system.ErrNoAccount) && g.OwnAccount != policy.OwnAccountCreate {
@@ -53,8 +54,9 @@ func (a *Agent) reportUnusableAccount(g broker.Grant, err error) {
 	a.observer.Refused(statement.ServiceAccounts, "", g.Stem, why)
 }
 
-// lookUpCaller returns Config.Lookup for a grant that is being opened. It reports a missing account if the grant is of
-// no use without it, because sshd tells the user only "Permission denied".
+// lookUpCaller wraps Config.Lookup for a grant that is being opened. If the user's account does not exist and the grant
+// allows no other account, the wrapper reports that to the brokers. The user would otherwise see only sshd's
+// "Permission denied".
 func (a *Agent) lookUpCaller(g broker.Grant) func(statement.Account) (uint32, error) {
 	lookup := a.config.Lookup
 	return func(account statement.Account) (uint32, error) {
@@ -88,7 +90,9 @@ func (a *Agent) reportEndOnce(w *window) {
 	w.endUnreported = false
 	sessions, processes := w.termination.Found()
 	if g.Refused != nil && sessions == 0 && !a.observer.HasRoom() {
-		return // a broker may have forged the grant, and is not accepting reports
+		// The report queue is full. Do not displace another report for an unverified grant without sessions, which a
+		// broker may have forged.
+		return
 	}
 	if g.Tombstone != nil && (isNew || sessions > 0) {
 		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes, a.notesOnEnd(g, w.termination.Daemons)...)

@@ -78,7 +78,7 @@ func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, en
 	if err := a.checkOwner(g, g.Account); err != nil {
 		return err
 	}
-	// If the unit exists, the observer was already notified when the grant first opened.
+	// Notify the observer only the first time. If the grant's unit exists already, the grant is being reopened.
 	if _, exists := a.config.Units.Cgroup(g.Stem); !exists {
 		a.observer.GrantOpening(g, a.Policy())
 	}
@@ -90,9 +90,11 @@ func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, en
 	return a.saveWindowFile(w, g)
 }
 
-// startUnit starts a grant's unit, and the timers that end its sessions at sessionsEnd. With an extension, that is
-// later than the grant's own end. It first saves the extension's window file, in case the agent restarts. It also moves
-// each session that has several grants into the unit of the grant that now ends first.
+// startUnit starts a grant's systemd unit, and sets the timers that kill its sessions at sessionsEnd. If the grant has
+// an extension, sessionsEnd is the extension's end.
+//
+// It first saves the extension's deadline, in case the agent restarts. A new end time can also change which of a
+// session's grants ends first, so it moves such sessions to the right unit.
 func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessionsEnd clock.Deadline,
 	extension *broker.Grant) (system.Cgroup, error) {
 	if err := a.saveExtension(extension); err != nil {
@@ -120,7 +122,8 @@ func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessio
 
 var errUnitStopped = errors.New("its systemd unit or one of its timers was stopped")
 
-// checkUnit closes a grant whose systemd unit or timer has stopped, so that the agent's loop sets the grant up again.
+// checkUnit detects that a grant's systemd unit or one of its timers was stopped too early. It then prevents new
+// sessions under the grant, until the agent's loop has set the grant up again.
 func (a *Agent) checkUnit(s ledger.Snapshot, w *window) {
 	needsUnit := w.timersFor != 0 && s.Remaining(w.sessionsEnd) > expiry.Grace
 	if !needsUnit || a.config.Units.IsIntact(w.stem) {
@@ -155,7 +158,8 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 	a.progress.unopened.Store(&grantFailure{g.Stem, err})
 	if err != nil {
 		w.failedOpens++
-		w.nextOpenAt = s.Boot + pauseAfter(w.failedOpens) // the time spent waiting for systemd is part of the pause
+		// Count the pause from before the attempt, so that time spent waiting for systemd shortens it.
+		w.nextOpenAt = s.Boot + pauseAfter(w.failedOpens)
 		a.log.Error("cannot activate a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
 		return shortPause
 	}
@@ -189,7 +193,9 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 		if wait := g.From.Std().Sub(s.Wall); wait > 0 {
 			return g, min(shortPause, wait)
 		}
-		return g, shortPause // only an event or a change of the clock can make the grant valid
+		// No time is known at which the grant becomes valid. That takes a change in the ledger or of the clock, so keep
+		// polling.
+		return g, shortPause
 	case !w.onMachine && a.ledger.CheckSigners(w.stem) != nil:
 		return g, shortPause // do not set up a grant with a blocked signer, because it could then extend running sessions
 	default:
@@ -197,8 +203,8 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 	}
 }
 
-// mayHaveLateTimers reports whether a grant's unit may outlast its window, which has become shorter or has lost an
-// extension.
+// mayHaveLateTimers reports whether a grant's expiry timers may be set too late. That happens if the grant has been
+// shortened or has lost an extension, or if this agent has not verified the timers yet.
 func (a *Agent) mayHaveLateTimers(s ledger.Snapshot, w *window, g broker.Grant) bool {
 	if !w.onMachine || hostverify.CheckHost(g, s.Host) != nil { // endIfOver ends a grant that no longer covers the host
 		return false
@@ -210,8 +216,9 @@ func (a *Agent) mayHaveLateTimers(s ledger.Snapshot, w *window, g broker.Grant) 
 	return w.timersFor == 0 || g.Until < w.end.Wall || sessionsEnd.Wall < w.timersFor
 }
 
-// correctTimers sets the timers of a grant that cannot open now, as when the policy has expired, the clock is behind or
-// /run is full. Sudo rules that were written for a longer window are removed until it opens again.
+// correctTimers updates the expiry timers of a grant that has a unit but cannot be reopened now, for example because
+// the policy has expired, the clock is behind or /run is full. If the grant was shortened, its sudo rules still have
+// the old end time, so they are removed until it reopens.
 func (a *Agent) correctTimers(ctx context.Context, w *window, g broker.Grant) error {
 	end, err := a.deadlineOf(g)
 	if err != nil {

@@ -19,7 +19,8 @@ import (
 
 // OwnAccounts creates users' own accounts, and remembers whom each was created for.
 type OwnAccounts interface {
-	// CheckOwner refuses an account that was created for anyone but the grant's holder. It queries no directory.
+	// CheckOwner refuses an account that was created for anyone but the grant's user. It reads only local files, and
+	// never waits for a directory service such as LDAP.
 	CheckOwner(chain policy.Chain, g broker.Grant, account statement.Account) error
 	// Make creates, renames or repairs an account; see accounts.Maker.
 	Make(ctx context.Context, order accounts.Order) error
@@ -77,8 +78,9 @@ func grantCertificates(info string) (found []string) {
 	return found
 }
 
-// resolveOwn returns the holder's own account on this host, and first creates it if the role says so. Stewards have
-// signed a listed user's account name, so that account only has to exist.
+// resolveOwn returns the personal account of a grant's user on this host, and first creates it if the role says so. A
+// name from an identity provider is checked by resolveClaim. A name from the signed policy is trusted, so that account
+// only has to exist.
 func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Grant, others func() *otherAccounts) (statement.Account, error) {
 	doc := chain.Current()
 	_, listed := doc.People[g.Person]
@@ -105,7 +107,8 @@ func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Gra
 		account, err = resolve()
 	}
 
-	if own == nil || err != nil || listed { // for users who are listed in the policy, Agent.open checks the account's owner
+	// Skip the owner check below for a user who is listed in the policy. Agent.open does that check for them.
+	if own == nil || err != nil || listed {
 		return account, err
 	}
 	if err := a.checkOwner(g, account); err != nil {

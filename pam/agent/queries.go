@@ -48,9 +48,9 @@ func (a *Agent) LimitsUsed() map[string]float64 {
 		"session_connections": float64(a.sessions.connectionCount()) / float64(a.maxConnections)}
 }
 
-// SudoGrantOf returns the grant under which an account's use of sudo is reported: its first valid grant with sudo
-// rules. Grants that have ended since the given time count too, because sudo's log is read with a delay. It returns
-// false for a shared account in which several users hold such a grant.
+// SudoGrantOf finds the grant for an entry in sudo's log, given the account that ran sudo and the time. It returns the
+// account's first valid grant with sudo rules. The log is read with a delay, so it also considers grants that have
+// ended since. It returns false if the account is shared and the candidate grants belong to different users.
 func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) {
 	host := a.ledger.Host()
 	fits := func(g broker.Grant) bool {
@@ -60,7 +60,8 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 
 	for _, stem := range a.ledger.Stems() {
 		g, _ := a.ledger.Lookup(stem)
-		// The grant ended before a restart; its account name is unchecked, but is used only for a report.
+		// If a grant ended before the agent restarted, its account name is never checked again. Use the unchecked name,
+		// which is safe because the result is only for a report.
 		if g.Claim != nil && !g.IsClaimChecked {
 			g.Grant = *g.Claim
 		}
@@ -69,7 +70,8 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 		}
 	}
 
-	// Prefer grants that had begun by then. A later grant is still a fallback, because the host's clock may be behind.
+	// Prefer grants that had started when sudo ran. If there are none, keep the later grants, because the host's clock
+	// may be behind.
 	if hadBegun := slices.DeleteFunc(slices.Clone(found), func(g ledger.Grant) bool { return g.From > at }); len(hadBegun) > 0 {
 		found = hadBegun
 	}
@@ -77,8 +79,8 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 		return "", false
 	}
 
-	// Prefer a grant that was still active after the second in which sudo ran. Other grants may have ended just before
-	// sudo ran.
+	// Times are in whole seconds, so a grant that ended in the same second may have ended just before sudo ran. Prefer
+	// a grant that lasted longer.
 	lasted := slices.IndexFunc(found, func(g ledger.Grant) bool { return g.Tombstone == nil || g.Tombstone.At > at })
 	return found[max(0, lasted)].Stem, true
 }

@@ -51,9 +51,9 @@ func stricter(a, b policy.Record) policy.Record {
 	return a
 }
 
-// recordingOfSudo returns the strictest recording setting among the grants of a sudo run. sudo enables terminal logging
-// per calling account, whichever rule matched, and only a recorder drains that log. So any open grant of the account
-// can turn recording on.
+// recordingOfSudo returns the strictest recording setting among the grants of a sudo run. The run is also recorded if
+// any other open grant of the calling account has recording on. sudo then logs the terminal for all of that account's
+// commands, whichever rule matches, and a recorder has to consume that log.
 func (a *Agent) recordingOfSudo(caller statement.Account, grants []ledger.Grant) (record policy.Record) {
 	for _, g := range grants {
 		record = stricter(record, g.Record)
@@ -69,8 +69,9 @@ func (a *Agent) recordingOfSudo(caller statement.Account, grants []ledger.Grant)
 
 var errCannotRecord = errors.New("the role requires session recording, and this host cannot record")
 
-// checkRecording refuses a session if recording is required and would be incomplete. If recording is optional and
-// pim-record cannot start, it sets s.Unrecorded, because running the login through pim-record would fail.
+// checkRecording refuses a session if its role requires recording and this host cannot record it completely. If
+// recording is optional and pim-record cannot start, it sets s.Unrecorded. The session then runs without pim-record,
+// instead of failing.
 func (a *Agent) checkRecording(s *system.Session) error {
 	if s.Record == policy.RecordNone {
 		return nil
@@ -127,7 +128,9 @@ func (a *Agent) raiseRecording() {
 		before := s.Record
 		for i, stem := range s.Grants {
 			g, _ := a.ledger.Lookup(stem)
-			if s.Caller != "" || (i == 0 && slices.Contains(g.Logins(), s.Account)) { // a login's other grants only gave it groups
+			// For a sudo run, all its grants count. For a login, only the grant that allowed it counts; any others just
+			// gave it Unix groups.
+			if s.Caller != "" || (i == 0 && slices.Contains(g.Logins(), s.Account)) {
 				s.Record = stricter(s.Record, a.Policy().Roles[g.Role].Record)
 			}
 		}

@@ -115,9 +115,9 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 	return nil
 }
 
-// keepUntil returns the end of the window of a grant that is still set up on this host, or the reason why the grant
-// must end now. An expired grant is kept while an extension covers its sessions. An unreadable window file ends the
-// grant, because the agent cannot tell how long the window has been open.
+// keepUntil decides at startup whether to keep a grant that the previous agent set up. It returns the grant's deadline,
+// or the reason why the grant must end now. An expired grant is kept while an extension covers its sessions. A grant
+// with an unreadable window file is ended, because only that file says reliably how much time it has left.
 func (a *Agent) keepUntil(g ledger.Grant) (clock.Deadline, error) {
 	switch {
 	case g.EndedEarly():

@@ -47,8 +47,9 @@ func refusalText(r verdict) string {
 // RefusalText returns the line that a refused user sees: the reason and a command to try.
 func RefusalText(why error, hint string) string { return refusalText(deny(why, hint)) }
 
-// suggestCommand returns a command to try after a refusal. The command requests a role on this host that gives sudo to
-// the account in the first argument, or allows logging in to the account in the second.
+// suggestCommand returns a `pim-ssh request` command for a refused user to try. After a sudo refusal, set login to the
+// account that ran sudo, to find a role that gives it sudo. After an SSH refusal, set account to the target account, to
+// find a role that allows logging in to it.
 func (a *Agent) suggestCommand(login, account statement.Account) string {
 	s := a.Snapshot()
 	if s.Removed != nil {
@@ -116,8 +117,9 @@ func (a *Agent) whyOtherSudoCaller(name statement.Account, p *system.Peer) (gran
 		fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", g.Role, g.SudoCaller(), name)
 }
 
-// wayToSudoCaller returns the command for logging in to the account from which a grant's sudo rules work. An SSO user
-// may be unable to log in to it without a grant.
+// wayToSudoCaller returns the ssh command for logging in to the account from which a grant's sudo rules work. It
+// returns other advice if that account does not exist, or if the user is an SSO user with no grant that allows logging
+// in to it.
 func (a *Agent) wayToSudoCaller(g broker.Grant) string {
 	_, listed := a.Policy().People[g.Person]
 	opens := func(other broker.Grant) bool { return ledger.SameHolder(g, other) && other.OpensOwn(g.Account) }

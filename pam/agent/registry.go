@@ -135,8 +135,9 @@ func (r *registry) makeCgroup(unit system.Cgroup) (emptyCgroup, error) {
 	return emptyCgroup{n, cgroup}, err
 }
 
-// finishStart saves a new session to disk for the next agent, unless the session has already ended. The start argument
-// is the start time of the session's process, or 0 if that process has exited or need not be recognised.
+// finishStart saves a new session to disk, so that a restarted agent knows it. It skips a session that has already
+// ended. start is the start time of the session's process, which tells it from a later process with the same pid. It is
+// 0 if the process has exited or will not be looked up.
 func (r *registry) finishStart(s system.Session, start uint64) error {
 	r.mu.Lock()
 	cgroup := r.starting[s.N]
@@ -151,8 +152,8 @@ func (r *registry) finishStart(s system.Session, start uint64) error {
 
 	r.mu.Lock()
 	now, known := r.all[s.N]
-	// An empty cgroup does not mean that the session is over if it has moved to another unit, or its end has not been
-	// reported yet.
+	// Save the session despite its empty cgroup in two cases: it has moved to another grant's unit, or its end has not
+	// been reported yet.
 	over = over && now.Stem == s.Stem && (now.Closed || now.IsPending())
 	if known {
 		now.Process.Start = start
@@ -249,7 +250,8 @@ func (r *registry) filter(fits func(system.Session) bool) []system.Session {
 	return found
 }
 
-// remove removes a session that has no processes, and returns whether its end is still to be reported.
+// remove deletes a session that has no processes left. It returns the session, and true if the caller must report that
+// it has ended.
 func (r *registry) remove(n uint64) (system.Session, bool) {
 	r.writing.Lock()
 	defer r.writing.Unlock()

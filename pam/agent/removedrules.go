@@ -13,13 +13,16 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// removedRules remembers when each account lost each sudo rule. Times are in kernel clock ticks since boot, not from
-// Clock, so that they can be compared with the start times of processes. It holds at most maxRemovedAccounts accounts.
-// The zero value is empty.
+// removedRules remembers when each sudo rule was removed from each account. checkRulesUsed needs this, because a sudo
+// process that started earlier may still have matched the rule. Times are kernel clock ticks since boot, like the start
+// times of processes, and do not come from Clock. It holds at most maxRemovedAccounts accounts. The zero value is
+// empty.
 type removedRules struct {
 	mu        sync.RWMutex // guards byAccount
 	byAccount map[statement.Account]map[right]uint64
-	before    uint64 // up to this tick, an earlier agent or a timer may have removed any account's rules
+	// Removals up to this tick are unknown, for example those by an earlier agent or a timer. So every account is
+	// assumed to have lost a rule then.
+	before uint64
 }
 
 func ticksAfterBoot() uint64 {
@@ -55,8 +58,9 @@ func (s *removedRules) addAt(g broker.Grant, tick uint64) {
 // maxRemovedAccounts limits the size of removedRules, because every SSO user can add an account to it.
 const maxRemovedAccounts = 1024
 
-// evictOldest forgets the account whose rules were removed longest ago, if there are too many. That removal time then
-// applies to all accounts, whose only effect is to refuse `exec sudo` in shells started before it. The caller holds mu.
+// evictOldest makes room in a full table by dropping the account whose rules were removed longest ago. To stay safe,
+// all accounts are then treated as having lost a rule at that time. That refuses only sudo processes that started even
+// earlier, as with `exec sudo` in an old shell. The caller holds mu.
 func (s *removedRules) evictOldest() {
 	if len(s.byAccount) < maxRemovedAccounts {
 		return

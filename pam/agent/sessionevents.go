@@ -30,7 +30,7 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.S
 
 	more, _ := io.Copy(io.Discard, line)
 	if ctx.Err() != nil {
-		return // after a restart, the agent detects the session's end from its processes
+		return // the agent is stopping; the next agent will notice when the session's processes have exited
 	}
 	if _, isBegun := q.(*wire.Begun); more > 0 || (!isBegun && !errors.Is(err, io.EOF)) {
 		a.log.Warn("unexpected message from a session", "session", s.Name(), "grant", s.Stem.Grant(), "question",
@@ -39,8 +39,8 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.S
 	a.closeSession(s.N)
 }
 
-// sessionBegan marks a session that was started in PAM's account phase as running. This saves sudo from asking again in
-// open_session.
+// sessionBegan handles sudo's message that its command is starting, and marks the session as running. The session was
+// created earlier, in PAM's account phase. The message needs no answer, and replaces a second query in open_session.
 func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
 	account, err := statement.ParseAccount(q.User)
 	if err == nil {
@@ -94,8 +94,9 @@ func (r *registry) markRunning(n uint64, account statement.Account, at statement
 	return s, nil
 }
 
-// markClosed notes that PAM closed a session, whose processes may still run. It returns true if the end is to be
-// reported: the session was not closed before and is not pending.
+// markClosed records that PAM has closed a session, although its processes may still run. It returns true if the caller
+// must report the session's end. It returns false if the session is unknown, was already closed, or never ran a
+// command.
 func (r *registry) markClosed(n uint64) (system.Session, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

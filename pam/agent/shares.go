@@ -17,8 +17,9 @@ const (
 
 var errCrowded = errors.New("too many sudo processes are waiting for pim-hostd")
 
-// moveToShare releases the connection's slot in the listener's main pool, and waits for a slot in the account's share.
-// It gives up when the PAM module would time out, or when ctx ends.
+// moveToShare moves an unprivileged user's connection out of the concurrency limit that sshd and root use. It frees the
+// connection's slot there, and waits for one of the slots that this uid may use. It gives up when the PAM module would
+// time out, or when ctx ends.
 func (c *Conn) moveToShare(ctx context.Context, uid uint32) error {
 	c.release()
 	var limit <-chan time.Time // the timer is created only when needed, because it wakes another thread

@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker"
 )
 
-// endCheckPause is how long a slow tool may delay the end of a grant.
+// endCheckPause is how often yieldingToEnds checks whether a grant must be ended, while the agent's loop waits for a
+// slow tool.
 const endCheckPause = 500 * time.Millisecond
 
 // yieldingToEnds calls run with a context that is cancelled when a grant must be ended. A slow tool or name service can

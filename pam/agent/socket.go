@@ -90,15 +90,18 @@ func (a *Agent) handler(ctx context.Context, listener *Listener,
 				v.afterAnswer()
 			}
 			a.watchSession(ctx, kept, v.started)
-			if hasEnded { // the session is closed by now, so it is saved only if it left processes
+			// sudo had already exited, so afterAnswer was put off until watchSession had closed the session. It now
+			// saves the session to disk only if processes are left.
+			if hasEnded {
 				v.afterAnswer()
 			}
 		})
 	}
 }
 
-// answerQuestion reads one question and sends one answer. If it sends none, the other side refuses access. If the
-// session keeps its connection, the caller must run the verdict's afterAnswer.
+// answerQuestion reads one query from the connection and sends one answer. If it fails without answering, the client
+// refuses access. It also runs the verdict's afterAnswer function, unless the new session keeps this connection open;
+// then the caller must run it.
 func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 	may func(wire.Question, *system.Peer) error) (verdict, error) {
 	p, err := conn.peer(ctx)
@@ -127,7 +130,9 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 
 	if _, isClose := q.(*wire.Close); isClose {
 		a.sessionClosedBy(p)
-		if !conn.isAbandoned() { // sudo waits for an answer only if its command left processes running
+		// sudo is still connected only if its command left processes running. It then waits for a notice about them to
+		// show the user.
+		if !conn.isAbandoned() {
 			_ = wire.WriteAnswer(conn, wire.Answer{Text: a.noticeAfterSudo(ctx, p)})
 		}
 		return verdict{}, nil

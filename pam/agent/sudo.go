@@ -17,7 +17,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// maxRunAs keeps an answer below wire.MaxAnswer.
+// maxRunAs is the maximum length in bytes of the list of target accounts in an answer to sudo. It keeps the answer
+// below wire.MaxAnswer.
 const maxRunAs = 600
 
 // caller is the account that runs sudo.
@@ -85,7 +86,9 @@ func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Gran
 	fits := func(g broker.Grant) bool { return len(g.Sudo) > 0 && hostverify.CheckHost(g, s.Host) == nil }
 	indexed := a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits)
 	live, refusal := a.liveSudo(s, indexed, name, uid)
-	if len(live) == 0 { // a grant that is not open, and so not in the index, may explain the refusal
+	// The index has only the open grants. Search the whole ledger too, because a grant that is not open may give a
+	// better reason for the refusal.
+	if len(live) == 0 {
 		live, refusal = a.liveSudo(s, a.ledger.Find(fits), name, uid)
 	}
 	if len(live) == 0 {
@@ -114,7 +117,9 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 		if err != nil {
 			if !errors.Is(refusal.why, errNotOpen) { // retryWhenOpen must see errNotOpen, so no other reason replaces it
 				refusal = verdict{why: err}
-				if g.SudoFrom == "" { // in a shared account the caller may be somebody else
+				// Name the grant in the refusal only for a personal account. In a shared account, the grant may belong
+				// to another user than the caller.
+				if g.SudoFrom == "" {
 					refusal.grant = g.Stem
 				}
 			}
@@ -155,8 +160,9 @@ func (a *Agent) runAs(grants []ledger.Grant, typed statement.Account) string {
 	return text.Join(slices.DeleteFunc(slices.Compact(accounts), isRefused), " ")
 }
 
-// ownersOfRun returns the grants that allow a sudo run. It returns all the given grants if none allows the run, or if
-// the run would otherwise escape from the grant of its login session.
+// ownersOfRun narrows the caller's active grants to those that allow this sudo command. It returns the list unchanged
+// if none allows the command. It also does so if narrowing would drop a grant of the caller's login session, because
+// the command must not outlive that grant.
 func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer) []ledger.Grant {
 	owners := grantsThatAllow(live, run.MayMatch)
 	if len(owners) == len(live) || !a.mayRunAs(owners, run.As) {
@@ -187,9 +193,10 @@ func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
 	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return rank(x) - rank(y) })
 }
 
-// grantsThatAllow selects the grants to which a sudo run belongs. PAM cannot see which rule allowed the run, so
-// mayMatch returns every command that could have. If some grants each give all of those commands, the run belongs to
-// the one among them that ends last. Otherwise it belongs to every grant that could have allowed it.
+// grantsThatAllow chooses the grants with which a sudo run must end. PAM cannot see which sudo rule matched, so
+// mayMatch returns all the commands in a grant's rules that could have. If one grant alone covers every such command,
+// it is enough; of several such grants, the one that ends last is chosen. Otherwise the result is every grant that has
+// a possible match.
 func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []policy.Command) []ledger.Grant {
 	var owners []ledger.Grant
 	var all []policy.Command
@@ -217,8 +224,9 @@ func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []pol
 	return owners
 }
 
-// addGroupGrants adds the grants that gave the caller Unix groups, because sudo may pass those groups on. If the caller
-// is already in a session, the run must also end with each of that session's grants, or it is refused.
+// addGroupGrants adds to live the other grants with which a sudo run must end. These are the grants that gave the
+// caller Unix groups, because sudo may pass those groups on, and the grants of the session in which the caller runs. It
+// fails if one of that session's grants has ended.
 func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p *system.Peer) ([]ledger.Grant, error) {
 	for _, g := range a.groupGrants(account, false) {
 		if !slices.ContainsFunc(live, func(have ledger.Grant) bool { return have.Stem == g.Stem }) {
@@ -244,12 +252,12 @@ func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p
 	return live, nil
 }
 
-// isAmong reports whether one of the grants has the given stem, or extends the grant that has it. A request can claim
-// to extend any grant, so each extension is verified, as it is when timers are set.
+// isAmong reports whether the list contains the grant with the given stem, or a direct or indirect extension of it. It
+// verifies each link with IsExtensionOf, because a request can name any grant as the one that it extends.
 func (a *Agent) isAmong(stem broker.Stem, grants ...ledger.Grant) bool {
 	return slices.ContainsFunc(grants, func(g ledger.Grant) bool {
-		for g.Stem != stem { // an extended grant ends before its extension, so this loop terminates
-			earlier, _ := a.ledger.Lookup(g.Extends.Stem()) // nothing extends an unknown grant
+		for g.Stem != stem { // each step goes back to a grant that ends earlier, so this loop terminates
+			earlier, _ := a.ledger.Lookup(g.Extends.Stem()) // if the grant is unknown, IsExtensionOf returns false
 			if !g.IsExtensionOf(earlier.Grant, a.ledger.Host()) {
 				return false
 			}

@@ -11,9 +11,9 @@ import (
 // A grant's sudo rules work from one account: the holder's own, or the shared account that the role names in sudo_from.
 // In a shared account the uid does not identify the user, so the agent uses the unit in which the caller runs.
 
-// keepCallersGrants drops other users' grants for sudo from a shared account. The caller is the holder of the grant in
-// whose unit the process runs. That may be another of their grants, because ssh cannot know which one a login will
-// need.
+// keepCallersGrants removes other users' grants from live, when sudo runs in a shared account. It identifies the
+// calling user by the grant in whose unit the process runs. It keeps all of that user's grants, because ssh may have
+// logged in with a different grant from the one that sudo needs.
 func (a *Agent) keepCallersGrants(live []ledger.Grant, p *system.Peer) []ledger.Grant {
 	if !slices.ContainsFunc(live, func(g ledger.Grant) bool { return g.SudoFrom != "" }) {
 		return live
@@ -24,8 +24,9 @@ func (a *Agent) keepCallersGrants(live []ledger.Grant, p *system.Peer) []ledger.
 	})
 }
 
-// grantOfProcess returns the grant in whose unit a process runs. It asks the unit's own cgroup too, because an account
-// with a user manager can give its cgroups any name.
+// grantOfProcess returns the grant in whose systemd unit a process runs. The process's cgroup path is not enough,
+// because an account with a systemd user manager can create cgroups with any name. So it also checks that the real
+// unit's cgroup contains the pid.
 func (a *Agent) grantOfProcess(p *system.Peer) (g ledger.Grant, inside bool) {
 	stem, session, err := system.GrantOfProcess(p.PID)
 	if err != nil || stem == "" {
@@ -39,8 +40,8 @@ func (a *Agent) grantOfProcess(p *system.Peer) (g ledger.Grant, inside bool) {
 	return a.ledger.Lookup(stem)
 }
 
-// addLoginGrant adds the same user's grant for the login in which sudo runs, or an extension of that grant. The run
-// then ends with whichever grant ends first.
+// addLoginGrant adds to live the grant under which sudo's caller logged in, or an extension of it, if it belongs to the
+// same user. The sudo run then ends when either the login's grant or the sudo grant ends.
 func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.Grant {
 	if a.isAmong(login, live...) {
 		return live

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// firstProbeWait is how long the agent waits for sudo's tools at startup, when logins are waiting too. CheckSudo probes
-// again later, with a longer timeout.
+// firstProbeWait is the timeout for detecting sudo's features when the agent starts. It is short, because logins wait
+// until the agent is up. CheckSudo probes again later, with a longer timeout.
 const firstProbeWait = 5 * time.Second
 
 // maxRewrite is how long CheckSudo waits for the agent's loop to rewrite sudo rules.

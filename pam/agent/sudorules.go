@@ -15,15 +15,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// PAM cannot see which sudo rule allowed a run, so the agent allows it if the account has any active grant. That needs
-// two precautions.
+// PAM cannot see which sudo rule allowed a command, so the agent allows the command if the account has any active
+// grant. That grant must not let a command through that only another grant's rule allows. There are two precautions.
 //
-// First, if a grant is unusable at the moment, for example because of its role's offline limit, its rules are hidden
-// while the same account has another grant that is usable. If the account has none, the rules stay, so that sudo asks
-// PAM and the agent can explain the refusal.
+// First, a grant may be unusable for a while, for example because the host has been offline for longer than its role
+// allows. If the same account has another grant that is usable, the agent hides the unusable grant's rules by removing
+// its sudoers file. If not, the rules stay, so that sudo asks PAM and the agent can explain the refusal.
 //
-// Second, sudo matches a rule before it asks PAM, and the caller can suspend it in between for any length of time. So
-// every rule that could have allowed a run must still be given by an active grant.
+// Second, sudo matches a rule before it asks PAM, and the user can suspend sudo in between until that rule's grant has
+// ended. So the agent refuses a sudo process if the account has lost a rule since the process started.
 
 // accountsWithSudo returns the accounts that may run sudo now under an open grant.
 func (a *Agent) accountsWithSudo() map[statement.Account]bool {
@@ -60,7 +60,8 @@ func (a *Agent) writeRules(ctx context.Context, sudo sudoers.Tools, g broker.Gra
 	})
 }
 
-// hidesRules reports whether a grant's rules must be hidden now.
+// hidesRules reports whether a grant's sudoers file must be removed for now. That is so if a finding blocks all sudo
+// rules, or if this grant is unusable while the same account has another that is usable.
 func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 	return len(g.Sudo) > 0 &&
 		(s.Findings.Withheld[finding.SudoRules] != nil ||
@@ -116,7 +117,8 @@ func (a *Agent) retryRules(w *window, g broker.Grant, err error) {
 	a.log.Error("cannot update a grant's sudo rules; trying again", "grant", g.ID, "error", err)
 }
 
-// checkRulesUsed refuses a sudo run if sudo could have matched a rule that none of the caller's active grants gives.
+// checkRulesUsed refuses a sudo run that may rely on a rule outside the caller's active grants. Such a rule may belong
+// to another open grant of the same account, or may have been removed after sudo started.
 func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) error {
 	var has []right
 	for _, g := range live {

@@ -22,7 +22,7 @@ func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 		w.termination = expiry.Termination{}
 		return left - expiry.Grace
 	case left <= 0:
-		return shortPause // systemd's timers are killing the sessions
+		return shortPause // the time is up, and systemd's timers kill whatever is left
 	}
 	a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: the grant has expired", w.stem.Grant()))
 	return min(left, expiry.RecheckPause)

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/pam/module/wire"
 )
 
-// An answer may wait for a grant that is just arriving or opening. The question is then judged again from the start, so
-// nothing in this file can allow a start.
+// This file delays an answer to sshd or sudo while a grant is still arriving or being set up. After the wait, the query
+// goes through all checks again, so nothing in this file can allow a session.
 
 // waits holds the time limits for delaying an answer.
 type waits struct {
@@ -26,11 +26,12 @@ type waits struct {
 // because it would start a timer and wake a second thread for every query, and hardly any query has to wait.
 type waitsKey struct{}
 
-// maxOpeningWait is the longest wait for a caller that retries, as pim-principals does, or that gives up after 0.8 s.
+// maxOpeningWait limits how long an answer is delayed for pim-principals, which retries by itself, and for the PAM
+// module in observe mode, which gives up after 0.8 s.
 const maxOpeningWait = 500 * time.Millisecond
 
-// waitsFor returns the time limits for answering a query. On a host that enforces, PAM asks only once and waits up to
-// moduleWait.
+// waitsFor returns how long the answer to a query may be delayed. The limits are longer for the PAM module on an
+// enforcing host, because it does not retry, and waits up to moduleWait.
 func (a *Agent) waitsFor(q wire.Question) waits {
 	if _, asksAgain := q.(*wire.Principals); asksAgain || !a.IsEnforcing() {
 		return waits{maxOpeningWait, maxOpeningWait}
@@ -53,7 +54,8 @@ func (a *Agent) catchUp(ctx context.Context) bool {
 	return a.config.Connection.CatchUp(ctx)
 }
 
-// awaitOpening waits for the loop's next round, for as long as the question may wait.
+// awaitOpening waits for the agent's loop to finish another round, in which it may open a grant. It gives up at the
+// time limit of the current query.
 func (a *Agent) awaitOpening(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).opening)
 	defer cancel()
@@ -74,8 +76,8 @@ func (r *rounds) finish() {
 	r.done.Broadcast()
 }
 
-// awaitRound waits until the loop has gone through the whole ledger once more, or until ctx ends: a login may arrive
-// in the moment in which its grant is being opened.
+// awaitRound wakes the agent's loop, and waits until it has processed every grant once more, or until ctx ends. A login
+// needs this if it arrives just as its grant is being opened.
 func (a *Agent) awaitRound(ctx context.Context) {
 	r := &a.rounds
 	r.mu.Lock() // keeps a round from ending between reading r.count and starting to wait
@@ -94,11 +96,13 @@ func (a *Agent) awaitRound(ctx context.Context) {
 
 var errHeardTooLate = errors.New("this host has only just received your grant: run the command again")
 
-// heardTooLate reports whether a refused caller turns out to hold a grant once the host has caught up with a broker.
-// The run stays refused, because sudo read its rules before it asked. In observe mode, sudo is never delayed for this.
+// heardTooLate is called when sudo has been refused. It fetches updates from a broker, and reports whether the user has
+// a usable grant after all. If so, the user is told to run the command again; this run stays refused, because sudo has
+// already read its rules. In observe mode it does nothing, so as not to delay sudo.
 //
-// sudo asks PAM only if a rule matches, for example that of an open grant whose offline limit has passed. A caller
-// without any rule has to wait until the host reconnects by itself.
+// This helps only if some sudo rule matched, because sudo does not ask PAM otherwise. An example is the rule of a grant
+// that is unusable because the host has been offline. A user without any rule has to wait until the host reconnects by
+// itself.
 func (a *Agent) heardTooLate(ctx context.Context, uid uint32, name statement.Account) bool {
 	if !a.IsEnforcing() || !a.catchUp(ctx) {
 		return false
@@ -121,9 +125,9 @@ func (a *Agent) shouldAskAgain(q *wire.Principals, grant broker.Stem, why error,
 // host may need a few seconds to fetch an identity provider's keys and start the unit.
 const newGrant statement.Seconds = 10
 
-// dossierDelay is how long after a grant's start its proof may still be in transit on a working stream. It is short,
-// because ssh may also offer the certificate of another host's grant, and then waits up to twice this long for the
-// refusal.
+// dossierDelay is how long after a grant's start its proof may still be on the way to this host. For that long, a login
+// with an unknown grant's certificate is retried instead of refused. It is short because ssh may also offer a
+// certificate that is meant for another host, which then delays the login by up to twice this time.
 const dossierDelay statement.Seconds = 3
 
 // isYounger reports whether the certificate's window began less than age ago.

@@ -31,22 +31,24 @@ type window struct {
 	// grant's unit. Only the agent's loop writes those fields, under the write lock. So once the loop has set open to
 	// nil, no process can enter the unit and escape the kill. The loop reads both fields without the lock.
 	gate   sync.RWMutex
-	open   *openWindow // nil unless unit, timers and sudo rules exist
+	open   *openWindow // set while the grant is set up and sessions may start; otherwise nil
 	joined bool        // the userdb files of the grant's groups may exist
 
 	dueAt atomic.Int64 // boottime since which the grant has waited to be opened, or 0; only the agent's loop writes it
 
 	// Only the agent's loop uses the remaining fields.
-	onMachine     bool              // the grant may have units in systemd or files in /run
-	end           clock.Deadline    // no session starts after this
-	sessionsEnd   clock.Deadline    // when running sessions end: with the grant, or later if it is extended
-	extension     broker.GrantID    // the extension that set sessionsEnd, if any
-	timersFor     statement.Time    // the end time that this agent has verified in the systemd timers; 0 if not verified
-	membership    groups.Membership // the group memberships, which the timers remove
-	withheld      bool              // a finding blocks the grant, so everything but its window file was removed
-	awaitsBase    bool              // the grant's end must not be reported until endContinuedSessions has succeeded
-	endUnreported bool              // the grant ended before the agent restarted, and was not fully cleaned up
-	rulesToRemove *broker.Grant     // set while the grant's sudoers file could not be removed
+	onMachine   bool              // the grant may have units in systemd or files in /run
+	end         clock.Deadline    // no session starts after this
+	sessionsEnd clock.Deadline    // when running sessions end: with the grant, or later if it is extended
+	extension   broker.GrantID    // the extension that set sessionsEnd, if any
+	timersFor   statement.Time    // the end time that this agent has verified in the systemd timers; 0 if not verified
+	membership  groups.Membership // the group memberships, which the timers remove
+	withheld    bool              // a finding blocks the grant, so everything but its window file was removed
+	// awaitsBase holds back the report that this extension has ended, until the sessions of the grants that it extended
+	// are gone too; see endContinuedSessions.
+	awaitsBase    bool
+	endUnreported bool          // the grant ended before the agent restarted, and was not fully cleaned up
+	rulesToRemove *broker.Grant // set while the grant's sudoers file could not be removed
 	lastWarning   warning
 	termination   expiry.Termination
 
@@ -54,8 +56,9 @@ type window struct {
 	refusedGroups           string // why some of the grant's groups cannot be given, as last logged
 	// The remaining fields are times on the boottime clock.
 	nextOpenAt, nextEndAt, nextJoinAt time.Duration // the earliest retry after a failure
-	lateLoginsUntil                   time.Duration // until then, logins that began before the groups were added may still appear
-	claimSeenAt                       time.Duration // when the loop first waited for the holder's account to be checked
+	// Until lateLoginsUntil, the agent looks for logins that raced with adding the groups; see KillOutsideUnits.
+	lateLoginsUntil time.Duration
+	claimSeenAt     time.Duration // when the loop first waited for the holder's account to be checked
 }
 
 // openWindow is what exists on this machine for a grant. It is replaced, and never changed.
@@ -63,7 +66,7 @@ type openWindow struct {
 	cgroup           system.Cgroup
 	end, sessionsEnd clock.Deadline
 	grant            broker.Grant  // the grant as written to the sudoers file
-	rulesHidden      bool          // the grant is open without its sudo rules
+	rulesHidden      bool          // the grant's sudoers file is removed for now; see sudorules.go
 	sudo             sudoers.Tools // the sudo that the rules were written for
 	membership       groups.Membership
 }
@@ -83,9 +86,11 @@ func (w *window) setJoined(joined bool) {
 	w.joined = joined
 }
 
-// windows holds a window for each grant proof in the ledger. The zero value has none.
+// windows holds the state on this host (the window) of each grant that the ledger knows. The zero value is empty.
 type windows struct {
-	mu  sync.RWMutex // guards all, and is held for one access to it. The loop alone writes it, and reads it without mu.
+	// mu guards the map, and is held only for single accesses. Only the agent's loop writes the map, so the loop may
+	// read it without mu.
+	mu  sync.RWMutex
 	all map[broker.Stem]*window
 }
 
@@ -200,8 +205,9 @@ func (a *Agent) readWindowFile(stem broker.Stem) (f windowFile, err error) {
 	return f, err
 }
 
-// deadlineOf returns the end of a grant's window. If a window file from this boot has an earlier boottime deadline,
-// that deadline applies, less any time by which the grant has been shortened since.
+// deadlineOf returns when a grant expires, on both clocks. The boottime deadline is never later than the one that was
+// saved in the window file during this boot, so setting the wall clock back gains no time. If the grant has been
+// shortened since, the saved deadline is brought forward by the same amount.
 func (a *Agent) deadlineOf(g broker.Grant) (clock.Deadline, error) {
 	d := a.clock.Deadline(g.Until)
 	f, err := a.readWindowFile(g.Stem)

@@ -33,8 +33,9 @@ func (c Clock) Moment() Moment { return Moment{c.Wall(), c.Boot()} }
 // Now is the wall clock in whole seconds, the unit of signed messages.
 func (m Moment) Now() statement.Time { return statement.TimeOf(m.Wall) }
 
-// MaxBehind is how far the wall clock may be behind the newest time seen before this host refuses grants. Signed
-// messages may be dated that far ahead of a correct clock.
+// MaxBehind is how far the wall clock may be behind the latest time that this host has seen, before the host refuses
+// grants. The tolerance is needed because that time may come from a signed message, which may be dated up to
+// broker.MaxAhead in the future.
 const MaxBehind statement.Seconds = broker.MaxAhead
 
 // Deadline is the end of one window on both clocks.

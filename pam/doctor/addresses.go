@@ -14,8 +14,8 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// OwnAddresses returns the addresses of this machine's interfaces. Those of loopback and dummy interfaces come last,
-// because that is where a load balancer's address is put.
+// OwnAddresses returns the IP addresses of this machine's network interfaces, best first. Loopback and dummy interfaces
+// come last, because an address there may be a load balancer's, and not specific to this machine.
 func OwnAddresses() []netip.Addr {
 	interfaces, _ := net.Interfaces() // callers treat a failure like a network that is down
 	var own, last []netip.Addr

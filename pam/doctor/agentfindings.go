@@ -12,8 +12,8 @@ var checkedByDoctor = []finding.ID{finding.BrokersUnheard, finding.ClockSkew, fi
 	finding.MachineCopied, finding.PolicyExpired, finding.VersionSudo}
 
 // withAgentFindings adds the findings that only the running agent knows, such as refusals by brokers. The caller must
-// just have asked the agent for its status. If the agent knows why it cannot reach a broker, that replaces the advice
-// to read its log.
+// first ask the agent for its status, which makes the agent write these findings to a file. If one of them says why
+// brokers are unreachable, it replaces doctor's generic BrokersUnheard finding.
 func withAgentFindings(p HostState, found []Finding) []Finding {
 	own, err := health.ReadOwnFindings(p.RunDir)
 	if err != nil {
@@ -36,8 +36,8 @@ func withAgentFindings(p HostState, found []Finding) []Finding {
 		if slices.Contains(checkedByDoctor, f.ID) || (f.ID == finding.ContactStale && explained) {
 			continue
 		}
-		// Use the Connection kind, because the agent reports this finding to the brokers itself. Findings of other
-		// kinds are passed back to the agent, and would outlast their cause.
+		// Mark the finding as Connection, which the health monitor drops from doctor's results. The agent already
+		// reports this finding itself, and doctor's copy would linger after the problem is gone.
 		f.Kind = finding.Connection
 		found = append(found, f)
 	}

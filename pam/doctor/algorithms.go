@@ -67,9 +67,9 @@ func inFIPSMode() bool {
 	return strings.TrimSpace(string(mode)) == "1"
 }
 
-// checkCustodianAlgorithms checks that sshd accepts the key of every custodian. Our Match block allows their
-// algorithms, but in FIPS mode sshd may still be unable to verify Ed25519. That restriction shows in
-// CASignatureAlgorithms, which our block does not set.
+// checkCustodianAlgorithms checks that sshd accepts the key type of every custodian. In FIPS mode sshd may reject
+// Ed25519 even though our Match block lists it in PubkeyAcceptedAlgorithms. To detect that, it also looks at
+// CASignatureAlgorithms, which our block leaves at the system's value.
 func (p checker) checkCustodianAlgorithms(have sshd.Settings, fips bool) error {
 	var refused []string
 	for _, name := range slices.Sorted(maps.Keys(p.Breakglass.Custodians)) {

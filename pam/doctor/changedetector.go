@@ -18,8 +18,8 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// ChangeDetector tells whether Findings could have a new result, without running any tool: it looks at the files that
-// matter, at their times, and at the sshds that listen.
+// ChangeDetector tells cheaply whether it is worth calling Findings again. It runs no program. It only watches the
+// relevant files and their timestamps, and which sshd processes are listening.
 type ChangeDetector struct {
 	Platform configfiles.Platform
 

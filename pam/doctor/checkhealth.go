@@ -22,7 +22,9 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 		checkSpecialFiles, checkOwnAddresses} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
-	if !enforce.Enforcing() { // on an enforcing host CheckEnforcement runs this check, because the agent refuses sessions based on it
+	// On an enforcing host, CheckEnforcement runs checkRecording instead, because its results are the ones by which the
+	// agent refuses sessions.
+	if !enforce.Enforcing() {
 		r.Findings = append(r.Findings, finished(checkRecording(ctx, p))...)
 	}
 	return r

@@ -17,7 +17,8 @@ const unsynchronised = 0x40
 // containerFile exists if this machine is a container, in which case the container's host manages the clock.
 const containerFile = "/run/systemd/container"
 
-// checkClock asks the kernel whether its clock is synchronised. The agent knows how far it is from the brokers' clocks.
+// checkClock asks the kernel whether the clock is synchronised, as by NTP. It does not compare the clock with the
+// brokers' clocks; the agent does that.
 func checkClock(_ context.Context, p HostState) []Finding {
 	if _, err := os.Stat(containerFile); !errors.Is(err, fs.ErrNotExist) {
 		return nil

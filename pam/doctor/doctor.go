@@ -94,8 +94,8 @@ func CheckEnforcement(ctx context.Context, p HostState) Report {
 	return r
 }
 
-// checkModuleRefuses checks that the PAM module refuses a login without a grant. It tests only one grant-only account,
-// because the module is the same for all.
+// checkModuleRefuses checks that PAM refuses a login to an account that requires a grant. Testing one such account is
+// enough, because our PAM module treats them all alike.
 func (p HostState) checkModuleRefuses() []Finding {
 	grantOnly := p.host().GrantOnly
 	if len(grantOnly) == 0 {
@@ -180,7 +180,8 @@ func finished(found []Finding) []Finding {
 		case finding.FileMissing:
 			f.Fails = failsWithout[path.Base(f.Where)]
 		case finding.MachineCopied:
-			// The agent reports a clone to the brokers itself, so doctor must not pass this finding back to the agent.
+			// The agent already reports that this machine is a clone. Mark the finding as Connection, so that the
+			// health monitor drops doctor's copy.
 			f.Kind = finding.Connection
 		}
 	}

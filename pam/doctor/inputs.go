@@ -51,7 +51,8 @@ func HashInputs(ctx context.Context, p HostState) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// cheapFindings runs the enforcement checks that start no program and may read something outside /etc.
+// cheapFindings runs the enforcement checks whose results HashInputs can hash directly, because they start no program.
+// Checks that read only /etc are not needed here, because addEtc detects any change there.
 func (p checker) cheapFindings(ctx context.Context) []Finding {
 	_, refused := p.WithoutRefusedExemptions()
 	return slices.Concat(refused, p.verifyPAM(), p.Verify(), verifyRuleFiles(configfiles.GrantRulesDir, openWindows),

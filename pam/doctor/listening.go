@@ -53,8 +53,8 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		fmt.Sprintf("this host is listed with the address %s (port 22 by default), but sshd listens on %v", known, at),
 		"configure sshd to listen on that address too, or ask a steward: pim-ssh host address "+string(p.Host.Name)+" HOST:PORT")
 	if p.host().Accepts(f) {
-		// Host.yaml accepts this because a gateway forwards the port; that gives no privileges, so operators need not
-		// see the finding.
+		// host.yaml accepts the mismatch, as it would if a gateway forwards the port. Other accepted findings are still
+		// shown to operators, but this one gives no privileges, so drop it.
 		return nil
 	}
 	return []Finding{f}

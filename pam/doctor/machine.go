@@ -136,7 +136,9 @@ func checkDiskSpace(_ context.Context, p HostState) []Finding {
 		}
 		free := fs.Bavail * uint64(fs.Bsize)
 		least := uint64(leastBytes)
-		if dir == p.RunDir { // /run has a tenth of the memory, which on a small VM is less than leastBytes
+		// Require at most a quarter of /run to be free. Its size is a tenth of the RAM, so on a small VM all of it is
+		// less than leastBytes.
+		if dir == p.RunDir {
 			least = min(least, fs.Blocks*uint64(fs.Bsize)/4)
 		}
 		if free >= least && (fs.Files == 0 || fs.Ffree >= leastFiles) {

@@ -67,8 +67,8 @@ func checkOwnLogins(ctx context.Context, p HostState) []Finding {
 	return checker{host}.ownRefusals(ctx, servers, p.ownHolders(), made)
 }
 
-// ownRefusals returns a finding if sshd refuses the own accounts of all eligible users, or all accounts that the host
-// would create.
+// ownRefusals checks whether sshd lets users log in to their personal accounts with a grant. It returns a finding only
+// if sshd refuses a whole class of accounts: those of all eligible users, or all that pim-ssh would create.
 func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHolders, made system.Passwd) []Finding {
 	var ofListed, ofMade []refusal
 	ask := func(account string, groups []string) refusal {

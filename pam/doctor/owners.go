@@ -98,8 +98,8 @@ func verifyPath(path string, seen map[string]bool) []Finding {
 
 	var found []Finding
 	own := verifyOwner(path, info)
-	// A symlink in a parent directory is resolved when the recursion reaches it. So a path that is not itself a symlink
-	// needs resolving only if it has a finding.
+	// Check the resolved path too, but only for a symlink or a path with a finding. Other paths need no resolving: if a
+	// parent directory is a symlink, the recursion below resolves it when it gets there.
 	if info.Mode()&fs.ModeSymlink != 0 || len(own) > 0 {
 		if real, err := filepath.EvalSymlinks(path); err == nil && real != path {
 			found = verifyPath(real, seen)

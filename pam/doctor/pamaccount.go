@@ -13,8 +13,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// sshd's real PAM stack cannot show whether a login with a grant would succeed, because doctor has no grant and our
-// module refuses it. So doctor has libpam run a copy of the account phase that keeps only judgingModules.
+// Doctor checks whether the host's other PAM modules would refuse a login that has a grant. It cannot just run sshd's
+// real PAM stack, because doctor has no grant, so our own module would refuse. Instead it has libpam run a copy of the
+// account phase with only the modules in judgingModules.
 
 // ErrPAMRefuses is the error of HostState.TryStack if the stack ran and refused.
 var ErrPAMRefuses = errors.New("PAM refuses")
@@ -30,8 +31,8 @@ type pamRule struct{ control, module, arguments string }
 
 var pamRulePattern = regexp.MustCompile(`^\S+ (\[[^]]*\]|\S+) (\S+) ?(.*)$`)
 
-// trialStack returns the rules with pam_permit in place of each module that doctor must not run. Every line keeps its
-// place, because jumps count lines.
+// trialStack returns a copy of a PAM stack that is safe for doctor to run. Modules that are not in judgingModules are
+// replaced by pam_permit. They cannot just be removed, because a jump such as [success=2] counts lines.
 func trialStack(lines []string) []pamRule {
 	var stack []pamRule
 	for _, line := range lines {
@@ -156,7 +157,8 @@ func accessOrigins(text string) (origins []string, netgroup bool) {
 	return origins, netgroup
 }
 
-// hostIn returns a host that matches an origin: a network, the beginning of an address, a domain or a host.
+// hostIn returns an example of a remote host that matches an origin in access.conf. For "10.0.0.0/8" that is
+// "10.0.0.0", for "192.168." it is "192.168.1.1", and for ".example.com" it is "host.example.com".
 func hostIn(origin string) string {
 	network, _, _ := strings.Cut(origin, "/")
 	if address, err := netip.ParseAddr(network); err == nil {

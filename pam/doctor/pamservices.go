@@ -29,7 +29,9 @@ func pamServices(pam configfiles.PAM) []pamService {
 		{"polkit-1", []string{"account", "session"}},
 		{pam.CronService, []string{"account"}},
 		{"atd", []string{"account"}},
-		{"systemd-user", []string{"account"}}, // a user manager's processes would keep a grant's groups after the grant ends
+		// Without our module, a systemd user manager could start with a grant's Unix groups, and keep them after the
+		// grant ends.
+		{"systemd-user", []string{"account"}},
 		{"doas", []string{"account"}},
 	}
 }
@@ -90,8 +92,9 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 // root too.
 const rootShortcut = "account sufficient pam_succeed_if.so uid = 0 use_uid quiet"
 
-// isAsStrict reports whether a service has no PAM file and falls back to a pam_deny line, which is as safe as our
-// module. That is not acceptable for sshd and sudo, which grants need.
+// isAsStrict reports whether a line is the pam_deny line in /etc/pam.d/other, which applies to services without a PAM
+// file. Such a service refuses everybody, so it does not need our module. The result is always false for sshd and sudo,
+// which have to work for users with grants.
 func isAsStrict(service, phase string, line pamLine) bool {
 	return line == pamLine{otherService, phase + " required pam_deny.so"} &&
 		!slices.Contains([]string{"sshd", "sudo", "sudo-i"}, service)
@@ -158,8 +161,9 @@ func pamFile(pam configfiles.PAM, service string) (file string, lines []string, 
 	return file, nil, err
 }
 
-// verifyPAM checks that our PAM lines are present and in the right order. An empty account stack allows everybody, and
-// a line after pam_systemd runs when the session has already been moved.
+// verifyPAM checks that our PAM lines are present and in the right order. They must be present because an empty account
+// stack allows everybody. Our session lines must come before pam_systemd, which would otherwise move the session to
+// another cgroup before we could prevent it.
 func (p checker) verifyPAM() []Finding {
 	pam := p.Platform.PAM
 	var found []Finding
@@ -169,7 +173,8 @@ func (p checker) verifyPAM() []Finding {
 		holds      func(lines []string) bool
 	}{
 		{pam.AccountStack, "call pam_pim.so first", "", func(lines []string) bool {
-			// If our line came after pam_unix, an expired password would end the phase before it.
+			// Our line must be first. Otherwise pam_unix could end the phase for an expired password, and skip our
+			// module.
 			first := slices.IndexFunc(lines, func(line string) bool {
 				return strings.HasPrefix(strings.TrimPrefix(line, "-"), "account ") || strings.HasPrefix(line, "@include ")
 			})

@@ -20,7 +20,9 @@ type Pool struct {
 	TokenCreated statement.Time // zero if the host has no pool token
 	ImageExpires statement.Time // expiry of the signed policy file that the host booted with; zero if unknown
 	RenewalError string         // why the last renewal failed; "" if it did not
-	OldAddress   string         // the enrolled address, if renewal failed and this machine no longer has that address
+	// OldAddress is the address that this host is still enrolled with. It is set only if the machine's address has
+	// changed, and the renewal that would update it failed.
+	OldAddress string
 }
 
 // checkPool reports a failing token renewal, an image that is about to expire, and enrolment files that users other
@@ -37,8 +39,8 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 		found = append(found, pool.renewalFailed())
 	}
 
-	// Warn only until the image's policy file expires. The image may have been rebuilt by then, and a long-lived host
-	// would otherwise warn for ever.
+	// Warn in the days before the image's policy file expires, but not afterwards. This host cannot tell whether the
+	// image has been rebuilt, so a long-lived host would otherwise warn for ever.
 	if now := statement.TimeOf(p.Now()); now < pool.ImageExpires && now.Add(expiryNotice) >= pool.ImageExpires {
 		found = append(found, finding.New(finding.PoolImageExpiresSoon, "pool",
 			fmt.Sprintf("the signed policy file that this host booted with expires at %s; after that, new machines "+

@@ -20,8 +20,8 @@ import (
 
 // recorded describes the sessions that must be recorded on this host.
 type recorded struct {
-	// The roles' accounts, then users' personal accounts; finding.OwnAccounts stands for personal accounts with unknown
-	// names.
+	// logins lists the accounts whose logins are recorded: first those that roles name, then users' personal accounts.
+	// The placeholder finding.OwnAccounts stands for the accounts of SSO users, whose names are unknown.
 	logins []statement.Account
 	sudo   bool
 }
@@ -250,8 +250,9 @@ var (
 	inHome     = regexp.MustCompile(`HOME|USER|~|/home/|/root\b`)
 )
 
-// leadsHome reports whether a pam_env line sets HOME, which our PAM module has hidden. It is also true if the line
-// points a variable in startVariables to a user's own files.
+// leadsHome reports whether a pam_env line could make the shell run a user's own files before recording starts. One way
+// is to set HOME, which our PAM module points to a missing directory so that ~/.bashrc does not run. The other is to
+// point one of startVariables into a home directory.
 func leadsHome(line string) bool {
 	m := assignment.FindStringSubmatch(line)
 	return m != nil && (m[1] == "HOME" || (slices.Contains(startVariables, m[1]) && inHome.MatchString(m[2])))

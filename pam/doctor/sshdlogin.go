@@ -14,9 +14,9 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// refusalByAll returns the first refusal if no certificate of our CAs could log in to the account. A host does not know
-// where users connect from, so an account is usable if one sshd admits it from one network. It returns no refusal if an
-// sshd cannot be asked.
+// refusalByAll checks whether a grant's certificate could log in to the account. It tries every sshd and every source
+// network, because the host does not know where users connect from. If all of them refuse, it returns the first
+// refusal. If any admits the login, or an sshd cannot be queried, it returns the zero value.
 func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string, groups []string) (first refusal) {
 	for _, s := range servers {
 		all, err := sshd.ReadConfig(s.ConfigFile())

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// wideningDefaults are Defaults that let an allowed command run another one, through the caller's environment or files,
-// or through somebody else's code.
+// wideningDefaults are sudoers Defaults with which a user can get more than the commands that a rule allows. They pass
+// on the user's environment (such as LD_PRELOAD), let sudoedit trust the user's files, or load third-party code.
 var wideningDefaults = []struct {
 	option string
 	value  any            // nil matches any value

@@ -88,7 +88,8 @@ func verifyOneSudoers(ours, own string) []Finding {
 		"move its lines into "+ours+" with visudo; then: rm "+own)}
 }
 
-// verifySudoSource and verifySudoPlugins read lines like sudo, which ignores case and joins lines at a backslash.
+// verifySudoSource checks that the sudoers line of nsswitch.conf gives the sudoers files the last word. Like
+// verifySudoPlugins, it reads lines as sudo does: case is ignored, and a backslash continues a line.
 func verifySudoSource(nsswitch string, sources [][]string) []Finding {
 	var found []Finding
 	for _, words := range sources {

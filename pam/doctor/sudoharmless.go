@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/sudoers/sudoersfile"
 )
 
-// Hardening scripts append Defaults to sudoers. Defaults cannot override a rule, so they may follow our drop-in unless
-// they undo one of our own settings.
+// Our drop-in should be the last thing in sudoers, but hardening scripts often append Defaults lines. Those cannot
+// override a rule, so doctor tolerates them, unless they change one of the settings that we rely on.
 var (
 	ourSettings = append(configfiles.SudoSettings(), "log_allowed", "log_denied", "log_stdin", "log_ttyin", "log_ttyout")
 	// These affect only sudo's prompts and additional logging.

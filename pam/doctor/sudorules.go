@@ -42,8 +42,8 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
 }
 
-// refusedLine returns the finding for a sudoers line that visudo rejects. With sudo-rs the other lines are still
-// checked, so the agent need not keep the findings of the previous check.
+// refusedLine returns the finding for a sudoers line that visudo rejects. Normally that stops the check of sudoers, so
+// the agent keeps its earlier findings. With sudo-rs the other lines are still checked, and AboutSkippedLine says so.
 func refusedLine(sudo sudoers.Tools, why error) Finding {
 	var about finding.Subject
 	if sudo.Basic {
@@ -106,9 +106,11 @@ func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	return sudoers.Parse(out)
 }
 
-// readBasicSudoers reads sudoers with our own parser, for a sudo with fewer features, such as sudo-rs. Grants' rules
-// then have no NOTAFTER to identify them, so their directory is left to verifyRuleFiles. A line that the parser skips
-// is an error, because it could mean anything to sudo.
+// readBasicSudoers reads sudoers with our own parser, for a sudo with fewer features, such as sudo-rs. It fails if the
+// parser skips a line, because that line could mean anything to sudo.
+//
+// It leaves out the grants' rules. Such a sudo lacks NOTAFTER, by which verifyOrder would recognise them.
+// verifyRuleFiles checks their directory instead.
 func readBasicSudoers(root string) (sudoers.File, error) {
 	read, err := sudoersfile.Read(root, "", configfiles.SudoersFile)
 	all := sudoers.File{Defaults: read.Defaults}
@@ -157,8 +159,9 @@ func (p checker) exempts(r sudoers.Spec) bool {
 	})
 }
 
-// ruleAbout returns the finding.Subject for a sudo rule that follows our deny rule. Only users with a grant can use
-// such a rule, because PAM refuses everybody else.
+// ruleAbout classifies a foreign sudo rule that comes after our deny rule. It returns AboutServiceAccount if the rule
+// cannot apply to any user's account, and "" otherwise. The first case is less serious, because PAM allows sudo only
+// with a grant, and service accounts hold none.
 func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 	for _, user := range r.Users {
 		name, named := user["username"].(string)

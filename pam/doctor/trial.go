@@ -16,8 +16,8 @@ type Outcome struct {
 	Logins []Finding // problems that would make logins fail after enforce; set only by TryEnforce
 }
 
-// CheckTrial finds the reasons why pim-hostd enforce would fail on an enrolled host in observe mode. It calls
-// enforce.Host.Trial, so it must run in a process of its own.
+// CheckTrial does a dry run of pim-hostd enforce on an enrolled host in observe mode, and returns the reasons why it
+// would fail. It must run in a process of its own, because enforce.Host.Trial replaces the process's mounts.
 func CheckTrial(ctx context.Context, p HostState) (Outcome, error) {
 	if p.Unread != nil {
 		return Outcome{}, p.Unread
@@ -29,8 +29,8 @@ func CheckTrial(ctx context.Context, p HostState) (Outcome, error) {
 	return outcome, err
 }
 
-// TryEnforce is CheckTrial for a machine that may not be enrolled or have a running agent yet. The changes that it
-// returns include the sudo rules that would stop working.
+// TryEnforce does a dry run of pim-hostd enforce. Unlike CheckTrial, it works before the machine is enrolled or the
+// agent runs. The changes that it returns include the existing sudo rules that would stop working.
 func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 	host := p.trialHost()
 	host.BeforeAgent = true
@@ -38,7 +38,8 @@ func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 	if err != nil {
 		return outcome, err
 	}
-	outcome.Logins = CheckLogins(ctx, p) // after the dry run, the host looks enforcing to this process
+	// This process still sees the files that the dry run wrote, so this checks logins as they would be after enforce.
+	outcome.Logins = CheckLogins(ctx, p)
 	for _, rule := range IneffectiveRules(ctx, p.Platform.Sudo) {
 		outcome.Changes = append(outcome.Changes,
 			enforce.Change{Kind: enforce.SudoRule, Where: configfiles.SudoersFile, What: "no longer has any effect: " + oneLine(rule)})

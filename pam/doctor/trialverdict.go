@@ -22,8 +22,9 @@ type Verdict struct {
 	Changes    []enforce.Change `json:"changes"`
 }
 
-// Judge says whether this machine can enforce, from its probes and the outcome of TryEnforce. It needs neither an
-// enrolment nor the agent. On a host that enforces already the outcome is empty.
+// Judge decides whether this machine can enforce. It combines checks of host.yaml and of the installed programs with
+// trial, the result of TryEnforce. For a host that already enforces, trial is empty. Judge needs neither an enrolment
+// nor a running agent.
 func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 	r := p.report()
 	v := Verdict{Mode: r.Mode, Version: r.Version, Policy: r.Policy, CheckedAt: r.CheckedAt, Findings: []Finding{},
@@ -34,7 +35,8 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 			v.Findings = append(v.Findings, f)
 		}
 	}
-	if p.Unread != nil && !errors.Is(p.Unread, storage.ErrNotEnrolled) { // pim-hostd enforce could not read the enrolment either
+	// Not being enrolled yet is fine. But an enrolment that cannot be read would make pim-hostd enforce fail.
+	if p.Unread != nil && !errors.Is(p.Unread, storage.ErrNotEnrolled) {
 		v.Findings = append(v.Findings, p.notEnrolled())
 	}
 	v.CanEnforce = len(v.Findings) == 0

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// These checks find problems that give nobody a privilege.
+// The checks in this file find problems that should be fixed, but that let nobody bypass grants.
 
 // VerifyOwnLogins returns a finding if sshd cannot let users log in to their own accounts as the policy says. Call
 // WithServers first.

@@ -135,8 +135,8 @@ func (h Host) checkAgent(ctx context.Context) error {
 	return nil
 }
 
-// Enforcing reports whether this host enforces grants or only observes. Like the module, it counts a state directory
-// that it cannot read as present.
+// Enforcing reports whether this host enforces grants, which is the case while EnforcingDir exists. Like the PAM
+// module, it fails closed: if it cannot tell whether the directory exists, it returns true.
 func Enforcing() bool {
 	_, err := os.Lstat(configfiles.EnforcingDir)
 	return !errors.Is(err, fs.ErrNotExist)
@@ -168,8 +168,8 @@ func addModuleNames(names []statement.Account) error {
 	return os.Rename(dir, configfiles.EnforcingDir)
 }
 
-// openConsole removes the ConsoleRefused marker if the policy lets root log in at the console. This cannot be left to
-// removeModuleNames, which runs only when all of enforce's files are correct, including this marker.
+// openConsole removes the ConsoleRefused marker if the policy lets root log in at the console. removeModuleNames would
+// remove it too, but runs only after all of enforce's files have passed their check, which the stale marker would fail.
 func (h Host) openConsole() error {
 	if h.Console == policy.ConsoleRefuses {
 		return nil
@@ -230,7 +230,9 @@ func Observe(ctx context.Context, platform configfiles.Platform) error {
 func (h Host) undo(ctx context.Context) error {
 	return errors.Join(
 		os.RemoveAll(configfiles.EnforcingDir),
-		endGroupMemberships(), // the PAM module no longer moves sessions with granted groups into their grant's unit
+		// End the groups now. New logins are no longer moved into a grant's unit, so they must not get a grant's
+		// groups.
+		endGroupMemberships(),
 		accounts.Machine.Expire(ctx, h.run),
 		h.removeModuleLines(ctx),
 		h.removeOurLines(),

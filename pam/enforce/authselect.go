@@ -84,9 +84,10 @@ func (h Host) selectProfile(ctx context.Context, name string, features []string)
 	return nil
 }
 
-// newBase reports whether our profile must be copied again, and from which profile. That is the case if another profile
-// is selected, or if our base profile has changed. A change to the base is ignored until authselect has run, because
-// somebody may still be editing it.
+// newBase reports whether our authselect profile, which is a modified copy of the administrator's, must be copied
+// afresh. It also returns the profile to copy. A new copy is needed if the administrator has selected another profile,
+// or has edited the original. Edits count only once authselect has run after them, because they may be unfinished until
+// then.
 func (s selection) newBase() (name string, base profile, is bool) {
 	if s.profile != ourProfile {
 		base, err := readProfile(s.profile)
@@ -147,7 +148,7 @@ func (h Host) generatedFiles() []string {
 
 func (h Host) lackingOurChanges(inside bool) []string {
 	return slices.DeleteFunc(h.generatedFiles(), func(file string) bool {
-		text, _ := os.ReadFile(file) // doctor reports a stack that services need and cannot read
+		text, _ := os.ReadFile(file) // if a PAM service needs this file, doctor reports that it is unreadable
 		if file == nsswitchFile {
 			return !inside || !sssLast.Match(text)
 		}
@@ -179,8 +180,9 @@ func (h Host) removeWithAuthselect(ctx context.Context) error {
 	return removeOurProfile()
 }
 
-// verifyAuthselect finds what addWithAuthselect would change. The agent repairs these findings itself: joining a domain
-// selects another profile, and after that nobody could log in with a grant to fix the host.
+// verifyAuthselect checks that the changes of addWithAuthselect are still in place. Joining a domain, for example,
+// selects another authselect profile and so removes them. The findings are of a kind that the agent repairs by itself,
+// because nobody could log in with a grant to fix the host.
 func (h Host) verifyAuthselect() []finding.Finding {
 	if h.Platform.PAM.Tool != configfiles.Authselect {
 		return nil

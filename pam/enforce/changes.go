@@ -75,8 +75,8 @@ func (h Host) Changes() []string {
 	return files
 }
 
-// Overrides lists the administrator's sshd settings that our drop-in replaces for some accounts. It omits those that we
-// simply set to "no".
+// Overrides lists the host's existing sshd settings that our drop-in overrides for some accounts. It leaves out
+// features that the drop-in just turns off, such as PasswordAuthentication.
 func (h Host) Overrides(ctx context.Context) []Change {
 	return h.overrides(hostSettings(sshd.Find(ctx, h.Platform).Servers))
 }

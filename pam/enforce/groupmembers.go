@@ -14,8 +14,8 @@ const (
 	membersDir = "/run/pim-ssh/members"
 )
 
-// endGroupMemberships ends every membership in a Unix group that a grant gave. Processes that still have the group are
-// in units that end with their grants.
+// endGroupMemberships removes all accounts from the Unix groups that grants added them to. It need not kill the
+// processes that already have such a group, because they run in the grants' units and end with them.
 func endGroupMemberships() error {
 	groups, _ := filepath.Glob(membersDir + "/*/*") // the pattern is valid
 	var errs []error

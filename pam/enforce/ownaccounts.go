@@ -16,8 +16,9 @@ func (h Host) ownKeys() keyDir {
 	return keyDir{configfiles.OwnKeysDir, h.OwnKeyFiles(), "the keys that the policy lists"}
 }
 
-// RemoveKeysOfMade empties the key file of an account that the host has just created. The next Apply would do the same,
-// but doctor would report the file until then.
+// RemoveKeysOfMade empties an account's file in OwnKeysDir after pim-ssh has created that account, because such an
+// account can be used only with a grant. The next Apply would do the same, but until then doctor would report the file
+// as wrong.
 func RemoveKeysOfMade(account statement.Account) error {
 	made, err := accounts.Machine.Made()
 	path := filepath.Join(configfiles.OwnKeysDir, string(account))

@@ -86,7 +86,9 @@ func (h Host) denyIn(file string, u *undo) error {
 					"remove "+string(a)+" from "+allow)
 			}
 		}
-		return nil // the allow file overrides the deny file, which hardening rules may forbid anyway
+		// With an allow file, the deny file is ignored. So do not create it, especially as hardening standards may
+		// forbid it.
+		return nil
 	}
 
 	text, err := os.ReadFile(file)
@@ -121,7 +123,8 @@ func (h Host) denyIn(file string, u *undo) error {
 	return writeKeepingOwner(file, ours+string(text))
 }
 
-// unmaskAccepted unmasks the systemd user manager of each account whose user services host.yaml accepts.
+// unmaskAccepted undoes our masking of an account's systemd user manager if host.yaml now lets the account keep it. It
+// restores the account's lingering too.
 func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
 	for _, a := range h.GrantOnly {
 		account := string(a)
@@ -156,8 +159,9 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 			continue
 		}
 
-		// Save the lingering setting only if the user manager is not masked yet. Otherwise a session may have enabled
-		// lingering since the masking, and that must not be restored.
+		// Remember whether the account had lingering enabled, so that undoing enforcement can restore it. Do so only
+		// before the first masking. Lingering that appears later may have been enabled under a grant, and must not be
+		// restored.
 		if !slices.Contains(u.Masked, unit) && !units.IsMaskedPersistently(unit) {
 			if err := saveLinger(string(a), u); err != nil {
 				return err
@@ -229,12 +233,13 @@ func (h Host) unlockSchedulers(ctx context.Context) error {
 func (h Host) restoreLinger(ctx context.Context, account string) error {
 	err := WriteFile(filepath.Join(units.LingerDir, account), "", 0o644)
 	_, _ = h.run(ctx, "loginctl", "enable-linger", account)
-	_, _ = h.run(ctx, "systemctl", "start", "--no-block", h.managerUnit(account)) // logind 257 does not start the manager itself
+	// Start the user manager explicitly, because in systemd 257 enable-linger does not start it here.
+	_, _ = h.run(ctx, "systemctl", "start", "--no-block", h.managerUnit(account))
 	return err
 }
 
-// endLinger disables any lingering that was enabled while an account's user manager was masked. Otherwise the manager
-// would start at boot once it is unmasked.
+// endLinger turns off lingering (loginctl enable-linger) for the accounts whose user managers we masked. A user may
+// have turned it on while the host was enforcing. Once the manager is unmasked, it would then start at every boot.
 func (h Host) endLinger(u undo) error {
 	h, err := h.WithAccounts()
 	if err != nil {

@@ -66,7 +66,7 @@ func (h Host) VerifySELinux() []finding.Finding {
 func lacksType(name string) bool {
 	f, err := os.OpenFile(selinuxFS+"/context", os.O_WRONLY, 0)
 	if err != nil {
-		return false // the check of the file labels will still catch a missing type
+		return false // assume that the type exists; if it does not, VerifySELinux finds wrong file labels
 	}
 	defer f.Close()
 	_, err = f.WriteString("system_u:object_r:" + name + ":s0")

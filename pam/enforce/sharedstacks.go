@@ -24,11 +24,12 @@ func (h Host) sharedStacks() []string {
 }
 
 // addModuleLines makes the shared PAM stacks call our module. If the inside argument is true, it also adds InsideLine,
-// which keeps pam_systemd from moving sessions.
+// which keeps pam_systemd from moving a session out of its grant's unit.
 //
-// The system's PAM tool is tried first, but it skips files that were edited by hand, and puts our lines after an
-// administrator's. In those cases we place all of our lines directly. The tool then finds no line of our profile,
-// treats the profile as disabled, and does not add it a second time.
+// On Debian it first tries pam-auth-update. But that tool skips files that were edited by hand, and puts our lines
+// after any that an administrator added. In those cases we edit the files directly, and place all our lines ourselves.
+// Later runs of the tool do not duplicate them: it finds none of them where it would have put them, so it treats our
+// profile as disabled.
 func (h Host) addModuleLines(ctx context.Context, inside bool) error {
 	if h.Platform.PAM.Tool == configfiles.Authselect {
 		return h.addWithAuthselect(ctx, inside)
@@ -39,7 +40,8 @@ func (h Host) addModuleLines(ctx context.Context, inside bool) error {
 		profiles = append(profiles, h.Platform.PAM.EnforceProfile)
 	}
 
-	// The tool adds InsideLine even to a stack without pam_systemd, in case pam_systemd is installed later.
+	// Check hasInside too. A stack without pam_systemd passes callsModule without InsideLine, but we want the tool to
+	// add the line anyway, in case pam_systemd is installed later.
 	if calls, hasInside := h.callsModule(inside); calls && hasInside == inside {
 		return nil
 	}

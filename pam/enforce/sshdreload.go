@@ -33,9 +33,11 @@ func (h Host) prepareReload(ctx context.Context, always bool) (reload func() err
 	}
 }
 
-// ourSSHDFiles returns the contents of the files whose change requires an sshd reload. That includes the CA file,
-// although sshd reads it at each login. We enable its keys again once a line that trusted them for other accounts has
-// been removed, and the running sshd may still have that line loaded.
+// ourSSHDFiles returns the contents of those of our files that require an sshd reload when they change.
+//
+// The CA file is one of them, although sshd reads it at each login. We disable its keys while a foreign line in
+// sshd_config trusts it for other accounts, and enable them again when that line is removed. Without a reload, the
+// running sshd would still obey the removed line.
 func ourSSHDFiles() (contents []string) {
 	for _, file := range []string{configfiles.SSHDDropIn, configfiles.PenaltiesDropIn, configfiles.CAFile} {
 		text, _ := os.ReadFile(file) // a missing file counts as empty

@@ -25,7 +25,7 @@ func SudoTools(sudo configfiles.Sudo) sudoers.Tools {
 // SudoProbe is the result of probing this host's sudo.
 type SudoProbe struct {
 	Tools   sudoers.Tools     // configured for the installed sudo
-	Refused []finding.Finding // the exemptions that this sudo would misread
+	Refused []finding.Finding // a finding for each exemption in host.yaml that was dropped, because this sudo would misread it
 }
 
 // WithSudo adapts the plan to this host's sudo, by dropping unsupported settings and exemptions that sudo would
@@ -64,12 +64,13 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 // writeSudoers writes the sudoers drop-in. visudo checks the new text before it is installed, and the whole
 // configuration afterwards. The first check omits the grants' rules, which may have been written for a different sudo.
 func (h Host) writeSudoers(ctx context.Context, first bool) error {
-	h, sudo, err := h.WithSudo(ctx) // doctor reports the refused exemptions
+	h, sudo, err := h.WithSudo(ctx) // sudo.Refused is ignored here, because doctor reports those findings
 	if err != nil {
 		return withHint(err.Error(), h.Platform.Packages.Install(h.Platform.Packages.Sudo))
 	}
 	trial := strings.Replace(h.Sudoers(), configfiles.IncludeGrantRules, "", 1)
-	if err := runVisudo(ctx, sudo.Tools, []byte(trial), "/dev/stdin"); err != nil { // /tmp may be full or read-only
+	// Pass the text on stdin rather than in a temporary file, because /tmp may be full or read-only.
+	if err := runVisudo(ctx, sudo.Tools, []byte(trial), "/dev/stdin"); err != nil {
 		return fmt.Errorf("visudo rejects the rules that pim-hostd generated: %w", err)
 	}
 	if err := WriteFile(configfiles.SudoersDropIn, h.Sudoers(), 0o440); err != nil {
@@ -78,9 +79,9 @@ func (h Host) writeSudoers(ctx context.Context, first bool) error {
 	return checkOthersSudoers(ctx, sudo.Tools, first)
 }
 
-// checkOthersSudoers fails if visudo rejects the host's own sudoers lines. sudo-rs skips an invalid line, so the line
-// may stay there for months. With sudo-rs it therefore stops only a first enforcement, and doctor reports it
-// afterwards.
+// checkOthersSudoers fails if visudo rejects a sudoers line that pim-ssh did not write. With sudo-rs it checks only
+// when the host first enforces. sudo-rs ignores an invalid line, so the line may stay for months, and must not make
+// every later Apply fail. Doctor reports it instead.
 func checkOthersSudoers(ctx context.Context, sudo sudoers.Tools, first bool) error {
 	if sudo.Basic && !first {
 		return nil

@@ -24,7 +24,8 @@ func touch(patterns ...string) {
 	touched.patterns = append(touched.patterns, patterns...)
 }
 
-// touchByTool notes what a tool is about to write.
+// touchByTool records which files an external tool is about to change, so that Touched attributes those changes to this
+// process.
 func (h Host) touchByTool(tool string, args []string) {
 	switch {
 	case tool == "systemctl" && (args[0] == "mask" || args[0] == "unmask"):
@@ -42,8 +43,9 @@ func (h Host) touchByTool(tool string, args []string) {
 	}
 }
 
-// Touched reports whether this process may have changed the subject. A subject is a path, or FILE:NAME for one line of an
-// account file. A path that no longer exists also counts if it is one of the files that enforce removes.
+// Touched reports whether this process may have changed a file. The subject is a path, or FILE:NAME for one account's
+// line in a file, as in "/etc/passwd:breakglass". For a file that no longer exists, the result is also true if it is
+// one that enforce can remove.
 func Touched(subject string, exists bool) bool {
 	if !exists && (strings.Contains(subject, "pim-ssh") || subject == configfiles.BreakglassUnitFile ||
 		filepath.Dir(subject) == units.LingerDir ||
@@ -51,7 +53,7 @@ func Touched(subject string, exists bool) bool {
 		return true
 	}
 
-	target, _ := filepath.EvalSymlinks(subject) // a link changes with its target
+	target, _ := filepath.EvalSymlinks(subject) // a symlink counts as changed if we changed its target
 	touched.Lock()
 	defer touched.Unlock()
 	return slices.ContainsFunc(touched.patterns, func(pattern string) bool {

@@ -17,9 +17,9 @@ import (
 
 const userManagerStack = configfiles.PAMDir + "/systemd-user"
 
-// userManagerOverride returns the text of the file that overrides the vendor's. It includes the vendor's file, so that
-// systemd upgrades still take effect. Its first line identifies the file that an earlier release wrote, so it must not
-// be reworded.
+// userManagerOverride returns the text for /etc/pam.d/systemd-user, on systems where systemd ships that file in the
+// vendor directory. The text includes the shipped file, so that systemd upgrades still take effect. Do not reword its
+// first line, or the files that earlier releases wrote are no longer recognised as ours.
 func (h Host) userManagerOverride() string {
 	text := "# Written by pim-hostd enforce; pim-hostd observe takes it away.\n\n"
 	for _, phase := range []string{"auth", "account", "session"} {

@@ -15,7 +15,8 @@ const (
 	sshdStack = configfiles.PAMDir + "/sshd"
 
 	readenvOn = "user_readenv=1"
-	// pam_env ignores whatever follows the number. The suffix marks the change as ours, so that we can revert it.
+	// The suffix "(pim-ssh)" marks the option as one that we turned off, so that we can turn it on again later. pam_env
+	// reads only the number, and ignores the suffix.
 	readenvOff = "user_readenv=0(pim-ssh)"
 )
 

@@ -11,7 +11,8 @@ import (
 // manager would stop them, at once or at the next boot, so we keep the manager until root passes --stop-services. Until
 // then grants cannot use that account, because a session could have the manager start processes that outlive the grant.
 
-// acceptsManager reports whether host.yaml lets an account keep its user manager, and lets grants use the account.
+// acceptsManager reports whether host.yaml accepts the UserServices finding for an account. The account then keeps its
+// systemd user manager, and grants may use the account anyway.
 func (h Host) acceptsManager(account string) bool {
 	return h.Accepts(finding.New(finding.UserServices, account, "", ""))
 }
@@ -30,7 +31,7 @@ func (h Host) keptManagers() map[string]bool {
 
 // userServices returns a finding for each grant-only account that keeps its user manager.
 func (h Host) userServices() []finding.Finding {
-	h, _ = h.WithAccounts() // on error, managerUnit falls back to the name service
+	h, _ = h.WithAccounts() // if /etc/passwd is unreadable, managerUnit looks up uids in the name service instead
 	kept := h.keptManagers()
 	var found []finding.Finding
 	for _, a := range h.GrantOnly {

@@ -23,7 +23,7 @@ func (h Host) Files(ctx context.Context) (map[string]string, error) {
 		return nil, err
 	}
 	h.Plan, _ = h.WithoutRefusedExemptions()
-	// If probing sudo fails, the sudoers text may differ from Apply's.
+	// Ignore a failure to detect sudo's features. The sudoers text below may then differ from what Apply wrote.
 	h, _, _ = h.WithServers(sshd.Find(ctx, h.Platform).Servers).WithSudo(ctx)
 
 	files := map[string]string{configfiles.SSHDDropIn: h.SSHD(), configfiles.CAFile: h.CAKeys(), configfiles.SudoersDropIn: h.Sudoers()}

@@ -29,7 +29,8 @@ var backstopScript []byte
 
 const (
 	bash = "/bin/bash"
-	// backstopPause is how many seconds the backstop waits between checks, and how overdue the last timer must be.
+	// backstopPause is the number of seconds between the backstop script's checks. The script also gives systemd's last
+	// timer that many seconds to act, before it kills the unit itself.
 	backstopPause = 3
 )
 

@@ -25,7 +25,8 @@ func HandOverDHCPClient(ctx context.Context, pids []int, origin string) error {
 		return start(ctx, c, fmt.Sprint(DHCPScope, origin, "-", pids[0], ".scope"), []sd.Property{
 			property("Description", "DHCP client that was started under a pim-ssh grant"),
 			property("PIDs", members),
-			// At shutdown, ifdown stops the DHCP client, after the services that need the network.
+			// Keep systemd from stopping this scope early in a shutdown. ifdown stops the DHCP client later, once the
+			// services that need the network have stopped.
 			property("DefaultDependencies", false),
 			property("CollectMode", "inactive-or-failed"),
 		}, nil)

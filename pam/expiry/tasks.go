@@ -11,9 +11,11 @@ import (
 var taskLimitFiles = []string{"/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max", "/sys/fs/cgroup/pids.max",
 	"/sys/fs/cgroup/pids/pids.max"}
 
-// maxTasks returns how many processes and threads one grant may have: a third of the machine's, which is what systemd
-// allows the logins of one user. systemd could compute that from TasksMaxScale, but 247 and 252 save a tenth of it,
-// which would apply after the next daemon-reload.
+// maxTasks returns the limit on one grant's processes and threads. It is a third of the machine's limit, the same share
+// that systemd gives each logged-in user.
+//
+// We compute the number ourselves because of a bug in TasksMaxScale: systemd 247 and 252 save only a tenth of the given
+// share, and that value applies after the next daemon-reload.
 func maxTasks() uint64 {
 	limit := uint64(math.MaxUint64) // no limit
 	for _, path := range taskLimitFiles {

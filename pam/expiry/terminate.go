@@ -12,7 +12,7 @@ import (
 // SIGTERM, and finally SIGKILL. Nothing new may start meanwhile. When a grant expires normally, these steps run just
 // before the expiry time, because the timers kill without warning.
 const (
-	// Grace is the time from the warning to the kill, or to the end of the window.
+	// Grace is how long all these steps take, from the message on the terminals to SIGKILL.
 	Grace = 500 * time.Millisecond
 	// HangUpAfter gives the message time to reach the terminal. TerminateAfter gives shells time to save their history.
 	HangUpAfter, TerminateAfter = 50 * time.Millisecond, 200 * time.Millisecond

@@ -14,14 +14,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Two transient timers of systemd end a grant's unit, whether or not the agent lives: pim-g-<stem>-end.timer and a
-// moment later pim-g-<stem>-last.timer. Each starts a service that removes the grant's sudo rules and groups and kills
-// everything in the unit. There are two so that one is active while the other is replaced.
+// Two transient systemd timers end a grant, even if the agent is down: pim-g-<stem>-end.timer, and a moment later
+// pim-g-<stem>-last.timer. Each starts a cleanup service that removes the grant's sudo rules and groups, and kills
+// everything in the grant's unit. There are two so that one is always active while the other is being replaced.
 //
-// Those steps need new processes, which a machine without free pids or memory cannot start. So systemd restarts each
-// service until all of its steps have succeeded, and the second service conflicts with the grant's unit: systemd then
-// stops the unit itself, whether or not the service can start. The first service has no such conflict, because the
-// sudo rules should be gone before the kill.
+// The cleanup needs new processes, which cannot start if the machine is out of pids or memory. There are two
+// safeguards. First, systemd restarts each cleanup service until it succeeds. Second, the last timer's service has
+// Conflicts= on the grant's unit, so systemd itself stops that unit even if the service cannot start. The first timer's
+// service has no Conflicts=, because the sudo rules should be removed before the kill.
 
 const (
 	// secondDelay is how much later than the first timer the second fires.
@@ -60,7 +60,8 @@ type timedWindow struct {
 	end time.Duration
 }
 
-// window is the window with the timer's delay added.
+// window returns a copy of w whose end is the time at which this timer must fire: the grant's end plus the timer's
+// delay.
 func (t timer) window(w timedWindow) timedWindow {
 	w.Until = w.Until.Add(t.delay)
 	w.end = w.end + t.delay.Std()
@@ -124,9 +125,10 @@ type command struct {
 	IgnoreFailure bool
 }
 
-// commands are what a timer's service runs, in order. The first three stop new starts and then kill what runs; their
-// failures are ignored, so that a file which cannot be removed does not prevent the kill. The others must succeed, or
-// systemd runs the service again. Every command is safe to repeat.
+// commands returns the commands that run when an expiry timer fires, in two passes. The first pass removes the sudo
+// rules and groups, and kills the unit. It ignores failures, so that a file that cannot be removed does not prevent the
+// kill. The second pass repeats and completes the cleanup, and must succeed, or systemd runs everything again. Every
+// command is safe to repeat.
 func (s Systemd) commands(w Window) []command {
 	remove := append([]string{s.Rm, "-f", "--"}, w.RemoveFiles...)
 	// systemctl kill signals all of the unit's processes by default. We omit the explicit option, because it was

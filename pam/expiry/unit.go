@@ -32,10 +32,12 @@ type Window struct {
 	KillMembers []string
 }
 
-// Systemd runs each grant's processes in a transient unit of PID 1: pim-g-<stem>.service. Two timers end the unit
-// (timers.go), or its main process does if PID 1 hangs (backstop.go). Once Open has returned, nothing of ours needs to
-// live for the window to end. Every call makes its own connection to /run/systemd/private, so that it works without
-// dbus-daemon and across a daemon-reexec.
+// Systemd runs each grant's processes in a transient systemd unit, pim-g-<stem>.service. Two timers kill the unit when
+// the grant expires (timers.go). If systemd hangs, the unit's own main process does so (backstop.go). So once Open has
+// returned, the grant ends on time even if no pim-ssh process is running.
+//
+// Every call opens a new connection to /run/systemd/private, so that it works without dbus-daemon and after a
+// daemon-reexec.
 type Systemd struct {
 	Hierarchies []system.Hierarchy
 	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
@@ -75,9 +77,11 @@ func property(name string, value any) sd.Property {
 
 func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 
-// Open starts the grant's unit and timers, or keeps those that are already active. It returns the unit's cgroup only
-// after reading all of them back and verifying their settings. All steps share one timeout, because the agent cannot
-// end other grants meanwhile. The next call resumes where this one stopped.
+// Open starts the grant's unit and timers, unless they are already active. It then reads their settings back from
+// systemd, and returns the unit's cgroup only if they are correct.
+//
+// One timeout covers the whole call, because the agent cannot end other grants while it waits. After a timeout, the
+// next call does only the remaining steps.
 func (s Systemd) Open(ctx context.Context, w Window) (cgroup system.Cgroup, err error) {
 	timed := timedWindow{w, s.Monotonic() + w.Remaining}
 	err = withSystemd(ctx, func(ctx context.Context, c *sd.Conn) error {
@@ -95,15 +99,17 @@ func (s Systemd) Open(ctx context.Context, w Window) (cgroup system.Cgroup, err 
 	return cgroup, err
 }
 
-// startUnit starts the grant's unit, unless it is active. So a unit that an older agent started keeps its settings.
+// startUnit starts the grant's unit. If the unit is already active, it leaves it unchanged, even if an older version of
+// the agent started it with different settings.
 func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 	state, err := activeState(ctx, c, w.Stem.Unit())
 	if err != nil || state == "active" {
 		return err
 	}
 
-	// The grant may have had a unit before, so stop what is left of its timers. The last timer's Conflicts= keeps the
-	// old unit loaded and its name taken, and a service that is still retrying would kill the new unit.
+	// If the grant had a unit before, stop what is left of that unit's timers, for two reasons. The last timer's
+	// service refers to the old unit through Conflicts=, which keeps the unit's name in use. And a cleanup service that
+	// is still retrying would kill the new unit.
 	if state == "inactive" || state == "failed" {
 		err := stopIfActive(ctx, c, lastTimer.unit(w.Stem), lastTimer.service(w.Stem), firstTimer.service(w.Stem))
 		if err != nil {
@@ -121,8 +127,8 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 		// other services too.
 		property("DelegateControllers", []string{}),
 		property("KillMode", "control-group"),
-		// systemd repeats the signal until it finds no new process, so processes that ignore SIGTERM and keep forking
-		// would occupy PID 1 for as long as they like.
+		// Use SIGKILL rather than SIGTERM. systemd keeps sending the signal until it finds no new process, so processes
+		// that ignore SIGTERM and keep forking could keep PID 1 busy indefinitely.
 		property("KillSignal", int32(unix.SIGKILL)),
 		property("TimeoutStopUSec", micro(time.Second)),
 		// RuntimeMaxUSec cannot be changed while the unit runs, so it allows for the longest extension.

@@ -66,16 +66,18 @@ func (r *Memberships) KillCommand(m Membership) []string {
 		fmt.Sprint(m.UID)}, m.ScriptArguments()...)
 }
 
-// KillOutsideUnits kills processes that have a membership's groups but are in no grant's unit. That happens if a login
-// asked the agent just before the userdb file appeared, and read its groups just after. As long as that file exists,
-// only processes in a unit end with the grant.
+// KillOutsideUnits kills processes that have a membership's groups but do not run in any grant's unit. They come from a
+// race: a login passed PAM just before the account was added to the group, so it was not moved into the unit, but read
+// its groups just afterwards. The cleanup at the grant's end would miss such a process if another grant still gives the
+// same group.
 func (r *Memberships) KillOutsideUnits(m Membership) {
 	for _, p := range carriers(m) {
 		held, err := unix.PidfdOpen(p, 0)
 		if err != nil {
 			continue // the process has exited
 		}
-		if m.carries(p) && !inUnit(p) { // checked again: the pid may belong to another process by now
+		// Check the groups again now that we hold a pidfd, because the pid may have been reused since it was listed.
+		if m.carries(p) && !inUnit(p) {
 			r.Log.Warn("killing a process that has a grant's group but runs outside the grant's unit; its user must "+
 				"log in again", "pid", p,
 				"account", m.Account)
@@ -126,7 +128,7 @@ func (m Membership) carriedBy(status string) bool {
 // inUnit reports whether a process is in a grant's unit.
 func inUnit(pid int) bool {
 	stem, _, err := system.GrantOfProcess(pid)
-	return err == nil && stem != "" // a process that has exited is in no unit
+	return err == nil && stem != "" // the lookup fails if the process has exited
 }
 
 // Run runs a command from RemoveCommand or KillCommand. It does nothing if command is nil.

@@ -21,10 +21,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A grant's Unix groups are given only to the user's own account, because a role's accounts are shared with users of
-// other roles who never requested the group. Userdb files make the account a member. A session that begins while such a
-// file exists is in the unit of every grant that gives the group. When the grant ends, every process that has the group
-// is killed, wherever it is (end.go).
+// A grant adds only the user's own account to Unix groups. It never adds a role's accounts, because those are shared
+// with users who did not request the group. The membership is a file for systemd's userdb. A session that starts while
+// that file exists belongs to every grant that gives the group, and ends with the first of them. When the membership
+// ends, every process that still has the group is killed, even outside the grant's unit (end.go).
 
 // Membership is the groups that a grant gives to one account on this host. The zero Membership gives none.
 type Membership struct {
@@ -64,7 +64,7 @@ type Memberships struct {
 	Names    NameService
 	Log      *slog.Logger
 	Lookup   func(account statement.Account) (uid uint32, err error)
-	IsShared func(account statement.Account) bool // whether a role on this host gives the account
+	IsShared func(account statement.Account) bool // whether a role on this host names the account, so that users share it
 }
 
 // gid finds a group by its name.
@@ -163,8 +163,8 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 	return m, errors.Join(refused...)
 }
 
-// resolveGroup finds the gid of a group that a grant may give. A group is also equivalent to root if its gid is that
-// of an equivalent group.
+// resolveGroup returns the gid of one of a grant's groups. It refuses a group that is equivalent to root, such as
+// docker, unless the role allows that. It also refuses another name for the gid of such a group.
 func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name policy.UnixGroup) (uint32, error) {
 	if _, err := policy.ParseUnixGroup(string(name)); err != nil {
 		return 0, err

@@ -79,7 +79,8 @@ func New(ctx context.Context, l *ledger.Ledger, c Config) (*Daemon, error) {
 // Run answers on the sockets until ctx ends. Meanwhile it runs the tasks, and all parts except the Follower: the caller
 // decides when the host is connected to brokers.
 func (d *Daemon) Run(ctx context.Context, sockets agent.Sockets, tasks ...func(context.Context)) error {
-	// The reporter and the sealer stop after the agent, so that its last answers are reported too.
+	// The Reporter and the Sealer (which stores session recordings) get their own context. They stop only after the
+	// agent has, so that they still handle the agent's last events.
 	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
 	var reports sync.WaitGroup
 	reports.Go(func() { d.Reporter.Run(reporting, d.Agent) })
@@ -92,8 +93,8 @@ func (d *Daemon) Run(ctx context.Context, sockets agent.Sockets, tasks ...func(c
 	return d.Agent.Run(ctx, sockets, tasks...)
 }
 
-// observers passes the agent's events to the reporter. It also tells the recording sealer which sessions should have a
-// recording.
+// observers passes the agent's events to the Reporter. It also passes new sessions to the Sealer, which encrypts
+// session recordings and has to know which recordings to expect.
 type observers struct {
 	*report.Reporter
 	sealer *sealing.Sealer

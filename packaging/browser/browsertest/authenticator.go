@@ -28,7 +28,7 @@ func (tab *Tab) Authenticator() *Authenticator {
 // Add stores a passkey for a host name. The key is P-256, in PKCS #8.
 func (a *Authenticator) Add(host, user string, key []byte) {
 	a.tab.t.Helper()
-	// cdproto's own Credential always has a member that Debian's Chromium refuses.
+	// Use our own struct, because cdproto's Credential type always sends a JSON field that Debian's Chromium rejects.
 	type credential struct {
 		ID        []byte `json:"credentialId"`
 		Resident  bool   `json:"isResidentCredential"`

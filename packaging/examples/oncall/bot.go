@@ -126,7 +126,8 @@ func (b bot) checkInbox(ctx context.Context) {
 			continue
 		}
 
-		// All approvals share one deadline, so that a broker cannot stall until the schedule is out of date.
+		// Take the time once, so that all these approvals have the same deadline. Otherwise a broker could delay each
+		// approval in turn, until the shifts that we just read are out of date.
 		now := time.Now()
 		for _, r := range pending[role] {
 			b.decide(ctx, r, shifts, now)
@@ -134,8 +135,8 @@ func (b bot) checkInbox(ctx context.Context) {
 	}
 }
 
-// decide approves a request if it can, and logs each outcome once. If the bot's approval expires, it signs again only
-// after someone else has approved.
+// decide approves a request if it can, and logs each outcome once. It does not approve the same request again, even if
+// its approval expires, until someone else's approval changes r.Needs.
 func (b bot) decide(ctx context.Context, r request, shifts []shift, now time.Time) {
 	key := r.ID + string(r.Needs)
 	outcome := "approved " + r.Role + " for " + r.User

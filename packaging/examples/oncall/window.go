@@ -23,8 +23,9 @@ type approval struct {
 
 // fitToShift returns an approval whose grant cannot outlast the requester's current shift.
 //
-// An approval limits the duration of a grant, not its end. The grant starts at the requested time or with the last
-// required approval, whichever is later. This approval therefore expires when a grant would no longer fit in the shift.
+// An approval can limit how long a grant lasts, but cannot set its end time. The grant starts at the requested time or
+// with the last required approval, whichever is later, so a slow second approver could push it past the shift. To
+// prevent that, our approval expires at the last moment at which the grant can start and still end within the shift.
 func fitToShift(r request, shifts []shift, now time.Time) (approval, error) {
 	signedBy := now.Add(signingTime)
 	start := latest(r.FiledAt, r.StartsAt, signedBy.Add(minValidity))

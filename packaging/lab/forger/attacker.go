@@ -31,7 +31,7 @@ func (a Attacker) SignAs(b statement.Body, signer ssh.Signer) statement.Proof {
 	return proof
 }
 
-// AskAs is Ask, signed by another key.
+// AskAs returns a request in user p's name, as the Ask method does, but signs it with signer instead of p's key.
 func (a Attacker) AskAs(p statement.Person, signer ssh.Signer, role statement.RoleName, host statement.HostName,
 	key ssh.Signer) statement.Proof {
 	a.T.Helper()
@@ -65,7 +65,8 @@ func WithPayload(t testing.TB, p statement.Proof, old, now string) statement.Pro
 	return statement.Proof{Payload: bytes.Replace(p.Payload, []byte(old), []byte(now), 1), Signatures: p.Signatures}
 }
 
-// SameKeysDeployment returns another deployment with the same users, keys, brokers and roles.
+// SameKeysDeployment returns a second deployment with the same users, keys, brokers and roles. Its first policy
+// revision differs slightly, which gives it a different deployment ID.
 func (a Attacker) SameKeysDeployment() *brokertest.Deployment {
 	a.T.Helper()
 	other := &brokertest.Deployment{T: a.T, Keys: a.Keys, CA: a.CA, LogKey: a.LogKey, BrokerKey: a.BrokerKey}
@@ -77,7 +78,8 @@ func (a Attacker) SameKeysDeployment() *brokertest.Deployment {
 	return other
 }
 
-// CertificateSignedBy is Certificate signed by any CA, even by one whose key is a certificate, which x/crypto refuses.
+// CertificateSignedBy is like the Certificate method, but signs with the given CA. It builds the signature by hand, so
+// that the CA's key may itself be a certificate, which x/crypto would refuse.
 func (a Attacker) CertificateSignedBy(ca ssh.Signer, d broker.Dossier, key ssh.Signer,
 	edit func(*ssh.Certificate)) *ssh.Certificate {
 	a.T.Helper()
@@ -85,7 +87,8 @@ func (a Attacker) CertificateSignedBy(ca ssh.Signer, d broker.Dossier, key ssh.S
 	c.SignatureKey = ca.PublicKey()
 	c.Signature = nil
 	bare := c.Marshal()
-	signature, err := ca.Sign(rand.Reader, bare[:len(bare)-4]) // without the length of the signature
+	// The last 4 bytes are the length of the empty signature field, which is not part of the signed data.
+	signature, err := ca.Sign(rand.Reader, bare[:len(bare)-4])
 	a.must(err)
 	c.Signature = signature
 	return c

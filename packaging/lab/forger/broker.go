@@ -31,7 +31,7 @@ type Broker struct {
 	key      ed25519.PrivateKey
 	chain    []statement.Proof           // the policies that it serves
 	shown    []api.Frame                 // what every new stream gets first, after the policies
-	streams  map[chan []byte]bool        // lines to hosts with an open stream
+	streams  map[chan []byte]bool        // a queue of outgoing lines for each open stream
 	filed    []statement.Proof           // the signed messages that hosts have submitted
 	skew     statement.Seconds           // added to the time in heartbeats
 	frozen   bool                        // if set, no heartbeats are sent

@@ -145,7 +145,8 @@ func (f *Front) list(broker http.Handler) http.HandlerFunc {
 	}
 }
 
-// piecesOf serves a recording's chunks with ascending keys, whatever their headers say.
+// piecesOf serves a recording's chunks. It numbers them 1, 2, 3 and so on in the order that the test gave, ignoring the
+// numbers in the chunks' own headers.
 func (f *Front) piecesOf(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -21,7 +21,8 @@ import (
 	"pim-ssh/broker/brokertest"
 )
 
-// PipeTo connects hosts' key pipes to the given address, instead of the identity provider in the policy.
+// PipeTo redirects the tunnel through which hosts fetch an identity provider's keys. The broker connects it to the
+// given address, instead of to the provider in the policy.
 func (b *Broker) PipeTo(address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -48,7 +48,8 @@ func (a Attacker) ServeUplink(l net.Listener) *Uplink {
 	return u
 }
 
-// answer leaves the connection of a session open, and closes others when they are done.
+// answer serves one call from the agent and closes the connection. After an OpOpen call it leaves the connection open,
+// because the session that the call creates lasts only as long as that connection.
 func (u *Uplink) answer(conn net.Conn) {
 	var call link.Call
 	if _, body, err := link.Read(conn, 1<<20); err != nil || json.Unmarshal(body, &call) != nil {

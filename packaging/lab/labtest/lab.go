@@ -20,7 +20,7 @@ import (
 
 // Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and the users' workstation, desk.
 type Lab struct {
-	name   string // the variable LAB of the lab program
+	name   string // passed to the lab program as $LAB, to select this lab
 	shells shells
 }
 
@@ -70,7 +70,8 @@ func InstallTrees(t testing.TB, systems ...string) {
 	}
 }
 
-// boot starts a lab and the guard process that takes it down; letGo ends the guard.
+// boot starts a lab, and a guard process that takes the lab down if the test process dies. The returned function ends
+// the guard process.
 func boot(t testing.TB, flags []string) (l *Lab, letGo func()) {
 	t.Helper()
 	l = newLab()
@@ -84,7 +85,8 @@ func boot(t testing.TB, flags []string) (l *Lab, letGo func()) {
 	return l, letGo
 }
 
-// packaged builds the packages once for all labs of this process. LAB_PACKAGED says that they are built.
+// packaged runs `make package` once for all labs of this process. It skips that if $LAB_PACKAGED is set, which means
+// that the packages are already built.
 var packaged = sync.OnceValue(func() error {
 	if os.Getenv("LAB_PACKAGED") != "" {
 		return nil
@@ -175,7 +177,7 @@ func (l *Lab) AwaitSSHD(t testing.TB, machine string) {
 	})
 }
 
-// As runs a command on desk as a user, with that user's account, keys and ssh-agent.
+// As runs a command on the workstation "desk" as a user, with that user's account, keys and ssh-agent.
 func (l *Lab) As(t testing.TB, person string, command ...string) Result {
 	t.Helper()
 	const env = "XDG_RUNTIME_DIR=/run/user/$uid SSH_AUTH_SOCK=/run/lab-agent/%s/socket " +
@@ -234,8 +236,9 @@ func (l *Lab) Command(args ...string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), "LAB="+l.name)
 	// Processes that a command leaves in a machine may keep its output open. Do not wait for them.
 	cmd.WaitDelay = time.Second
-	// Use a new session, so that the command can be killed with all its children. Also, Linux shares CPU time by
-	// session: in ours, the commands of all tests together would get only as much as one service of one machine.
+	// Start a new Unix session, so that the command can be killed with all its children. It also gets more CPU time
+	// that way, because Linux divides CPU time between sessions. If the commands of all tests shared our session,
+	// together they would get no more than a single service in the lab.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return cmd
 }
@@ -264,6 +267,6 @@ func (l *Lab) Explain(t testing.TB, machine string) {
 
 // program is packaging/lab/lab of the module that is tested.
 func program() string {
-	top, _ := testcache.Top() // outside the module, running it fails with this name
+	top, _ := testcache.Top() // If Top fails, the path is wrong, and the error from running it shows that path.
 	return filepath.Join(top, "packaging", "lab", "lab")
 }

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Gateway is the address of this machine for the lab's machines, while Inside is used.
+// Gateway is the address at which the lab's machines reach a listener that a test has opened with Lab.Inside.
 const Gateway = "10.77.0.1"
 
 // Inside calls do in the lab's network namespace. Sockets that do creates stay in that namespace.

@@ -82,7 +82,8 @@ func codeOf(err error) int {
 
 // endGroup kills a command with everything that it started.
 func endGroup(cmd *exec.Cmd) {
-	// Labs use up all pids within minutes, so that of a finished command may now lead another test's group.
+	// Kill nothing if the command has finished and its pid is in use again. Labs cycle through all pids within minutes,
+	// so the process group with that number may now belong to another test.
 	hasFinished := errors.Is(cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone)
 	if hasFinished && syscall.Kill(cmd.Process.Pid, 0) == nil {
 		return

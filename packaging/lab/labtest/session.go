@@ -22,7 +22,8 @@ type Session struct {
 	output strings.Builder // stdout and stderr, interleaved
 }
 
-// Begin starts a command on desk as a user, on its own terminal. The command is killed when the test ends.
+// Begin starts a command on the workstation "desk" as a user, with its own terminal. The command is killed when the
+// test ends.
 func (l *Lab) Begin(t testing.TB, person string, command ...string) *Session {
 	t.Helper()
 	return l.BeginLab(t, append([]string{"as", person, "-t", "--"}, command...)...)

@@ -8,9 +8,11 @@ import (
 // Common is a lab that many tests of a process use. Its zero value is ready to use; the lab is taken down when the
 // process ends.
 type Common struct {
-	once  sync.Once
-	lab   *Lab
-	letGo func() // never called, but keeps the pipe open by which the guard notices the end of this process
+	once sync.Once
+	lab  *Lab
+	// letGo is never called. Keeping it referenced keeps the pipe to the guard process open; the guard takes the lab
+	// down when that pipe closes.
+	letGo func()
 }
 
 // Up returns the lab, which the first call boots as `lab up FLAGS…` does.

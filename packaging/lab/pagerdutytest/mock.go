@@ -31,7 +31,7 @@ type Mock struct {
 	Calls          atomic.Int32
 }
 
-// Crowd returns enough shifts of other users to fill two pages.
+// Crowd returns 200 shifts of made-up users. They fill two pages of API results, for tests of pagination.
 func Crowd(policy string) []OnCall {
 	var crowd []OnCall
 	for i := range 200 {

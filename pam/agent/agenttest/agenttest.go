@@ -1,5 +1,5 @@
-// Package agenttest starts a real agent on a hosttest.Machine, for the tests of packages that work beside the agent.
-// The caller brings the reporter, so that the tests of pam/report can use it too.
+// Package agenttest starts a real agent on a hosttest.Machine, for testing the packages that run alongside the agent.
+// The caller supplies the Reporter, so that pam/report's tests can import this package without an import cycle.
 package agenttest
 
 import (
@@ -20,7 +20,7 @@ import (
 	"pim-ssh/pam/uplink/follow"
 )
 
-// Reporter is what a real agent and its follower report to.
+// Reporter receives the events of the agent, and those of pam/uplink/follow, its connection to the brokers.
 type Reporter interface {
 	agent.Observer
 	follow.Reports
@@ -33,8 +33,8 @@ type Agent struct {
 	reporter Reporter
 }
 
-// New returns an agent that has recovered and does not run yet. It dials no broker. Its rules make sudo log only if
-// the machine's directory has a file sudoers.
+// New returns an agent that has loaded its saved state but is not running yet. It connects to no broker. The sudo rules
+// that it writes turn on sudo's logging only if m.Dir contains a file named "sudoers".
 func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.AgentDir) (Reporter, error)) *Agent {
 	m.T.Helper()
 	must := func(err error) {

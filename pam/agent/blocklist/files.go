@@ -110,10 +110,13 @@ func (l *List) Sync(doc *policy.Document) {
 	l.dropUnblockable(doc)
 	enforcing := l.config.IsEnforcing()
 	fresh := l.takePending(enforcing)
-	// Also record the logins before the lists are written, in case the agent dies in between.
+	// Record the existing logins now, and again after writing the lists. This first call covers the case that the agent
+	// dies before the second.
 	errs := []error{l.noteLogins(fresh, enforcing)}
 
-	hadGap := true // stays true if neither copy has been intact ever since the last call
+	// hadGap ends up true if both copies of the list were modified or unwritable since the last call. Any blocked key
+	// may then have logged in.
+	hadGap := true
 	for i, f := range l.files {
 		hadFailed := f.failed
 		var wasChanged bool
@@ -137,7 +140,7 @@ func (l *List) Sync(doc *policy.Document) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if errors.Is(err, storage.ErrHung) && len(l.blocked) == 0 {
-		return // there is nothing to save, and the disk has its own finding
+		return // no key is blocked, so nothing is lost; the hung disk is reported as a separate finding
 	}
 	if err != nil && l.unwritten == nil {
 		l.config.Log.Error("cannot save the list of blocked keys; trying again", "error", err)
@@ -160,7 +163,8 @@ func (l *List) markRunListCurrent(isCurrent bool) {
 	}
 }
 
-// dropUnblockable removes the keys that a later revision gave to a custodian or a CA.
+// dropUnblockable unblocks the keys that the policy now lists as a custodian's key or a CA key, because such keys
+// cannot be blocked.
 func (l *List) dropUnblockable(doc *policy.Document) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -242,8 +246,8 @@ func (l *List) noteRepair(f *listFile) {
 	l.repairedAt = l.config.Clock.Boot()
 }
 
-// writeCount saves the number of blocked keys. While keys are lost it keeps the old number, so that the loss is still
-// detected after a restart.
+// writeCount saves the number of blocked keys, so that the next agent can tell whether keys have gone missing from the
+// list. If some are missing now, it keeps the old number, so that a restart does not hide the loss.
 func (l *List) writeCount() error {
 	l.mu.Lock()
 	count := len(l.blocked)

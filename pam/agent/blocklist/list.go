@@ -29,13 +29,13 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// List is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards
-// bound its size. It is safe for concurrent use.
+// List holds a host's blocked keys. A key can be blocked only if some policy revision lists it, so the list cannot grow
+// without limit. It is safe for concurrent use.
 type List struct {
 	config Config
 
-	// syncing is held during Sync, the only method that uses the fields "files" and "count". Answers to sudo never wait
-	// for the disk.
+	// syncing is held during Sync, the only method that uses the fields "files" and "count". It is separate from mu, so
+	// that answers to sudo never wait while Sync writes to disk.
 	syncing sync.Mutex
 	files   []*listFile
 	count   int            // the number that is saved in CountFile
@@ -48,7 +48,7 @@ type List struct {
 	lost       int                     // number of keys missing from the files at startup; reset once a broker has sent them all
 	notLifted  map[statement.Key]error // why this host refused the unblock that brokers sent
 	named      map[statement.Key]bool  // blocked keys that brokers have sent since the last call of Complete
-	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
+	forgotten  map[statement.Key]bool  // keys that are blocked on this host, but missing from the brokers' list
 	unwritten  error                   // why the last Sync failed
 	repaired   string                  // the file that was repaired last
 	repairedAt time.Duration           // boottime of the last repair
@@ -89,9 +89,9 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 
 	delete(l.notLifted, key)
 	order := broker.OrderOf(b)
-	// Cap the revision, because a signer could name one so far in the future that no unblock would ever be newer. If
-	// the revision is real, the digests of the block lists will differ, so brokers send the block again once this host
-	// has that revision.
+	// Cap the block's policy revision at this host's current revision. Otherwise a signer could name a huge revision,
+	// and no unblock would ever count as newer. If this host is merely behind, the cap is temporary: Digest differs
+	// from the brokers' digest, so they send the block again once this host has caught up.
 	order.Revision = min(order.Revision, chain.Ref().Revision)
 	if !isBlocked || order.After(known.order) {
 		l.blocked[key] = block{b.Of, order}
@@ -128,8 +128,9 @@ func (l *List) remove(key statement.Key) {
 	l.changes++
 }
 
-// Complete is called when a broker has sent every block that this host lacked. If all is true, the broker has sent its
-// full list. Keys that are not on it stay blocked, and are reported as a finding.
+// Complete is called when a broker has finished sending the key blocks that this host lacked. If the argument is true,
+// the broker sent its full list. Any key that is blocked here but was not on that list stays blocked, and is reported
+// as a finding.
 func (l *List) Complete(all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -206,7 +207,8 @@ func (l *List) Findings() []finding.Finding {
 	return found
 }
 
-// earlierDeploymentHint is the advice for a key that was blocked before pim-hostd join --replace. The new deployment
-// may be unable to unblock the key, because its revisions start at 1 again and it may not list the key. The hint refers
-// to the manual, because the command is too long for a finding.
+// earlierDeploymentHint is the advice for a key that was blocked before the host moved to a new deployment with
+// `pim-hostd join --replace`. Root may have to remove such a block by hand. The new deployment may not list the key,
+// and its unblocks look older than the block, because its revisions start at 1 again. The hint refers to the manual,
+// because the command is too long for a finding.
 const earlierDeploymentHint = "; if an earlier deployment blocked it, root removes the block: see block_forgotten in findings.md"

@@ -27,7 +27,7 @@ const loginsName = "blocked-logins.json"
 
 // earlierLogins says which logins a blocked key may have opened.
 type earlierLogins struct {
-	Moments  []moment `json:"moments"`  // when the keys stopped working; each key is in at most one entry
+	Moments  []moment `json:"moments"`  // when each blocked key stopped working here; a key is in at most one entry
 	Observed bool     `json:"observed"` // the host was in observe mode at the last Sync, so blocked keys could still log in
 
 	pending []statement.Key // keys that were blocked since the last Sync
@@ -66,7 +66,8 @@ func (l *List) takePending(enforcing bool) []statement.Key {
 	return keys
 }
 
-// noteLogins records that any login that exists now may have used one of the keys.
+// noteLogins saves which logins exist at this moment. Any of them may have been opened with one of the given keys,
+// which are now blocked.
 func (l *List) noteLogins(keys []statement.Key, enforcing bool) error {
 	now := moment{Keys: keys, Tick: uint64(l.config.Clock.Boot() / system.Tick)}
 	if len(keys) > 0 {
@@ -135,8 +136,9 @@ func inodeOf(dir string) uint64 {
 	return info.Sys().(*syscall.Stat_t).Ino
 }
 
-// CheckCaller refuses a process of a user's own account if a login with that user's blocked key could control it. It
-// also returns what the user should do next.
+// CheckCaller refuses sudo from a user's own account if one of that user's keys is blocked, and a login from before the
+// block may still be running. Whoever stole the key could use that login to control the calling process. With the
+// error, it returns what the user should do next.
 func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid uint32,
 	pid int) (next string, err error) {
 	m, key, found := l.newestMoment(chain, account)
@@ -157,8 +159,8 @@ func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid ui
 	return "", nil
 }
 
-// newestMoment returns the last moment at which a currently blocked key of the account's owner could log in. It ignores
-// passkeys, which cannot log in to hosts.
+// newestMoment looks for blocked keys of the user who owns the account. It returns the key that most recently stopped
+// working on this host, and the moment when it did. It ignores passkeys, which cannot log in to hosts.
 func (l *List) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,8 +201,9 @@ func isBelow(pid int, slice string) bool {
 // maxAncestors bounds the walk up the process tree, which could loop if pids are reused meanwhile.
 const maxAncestors = 1000
 
-// isBeforeLoginOf handles logins that logind does not track. It reports whether the process's nearest ancestor with a
-// different uid, such as the login's sshd, started after the moment. For an orphaned process, that ancestor is PID 1.
+// isBeforeLoginOf reports whether a process's login began after the moment m. It is for logins that logind does not
+// track. As the login's start it uses the start of the nearest ancestor with a different uid, usually sshd. For an
+// orphaned process that ancestor is PID 1, so the result is false.
 func (m moment) isBeforeLoginOf(pid int, uid uint32) bool {
 	stat, err := system.ReadStat(pid)
 	for range maxAncestors {

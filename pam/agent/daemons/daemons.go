@@ -32,7 +32,8 @@ func Read(session system.Cgroup) Processes {
 func (all Processes) Daemons(leaders ...int) (found []system.Stat) {
 	for _, p := range all {
 		parent, hasParent := all[p.Parent]
-		// pim-record adopts the orphans of a recorded login. Only its oldest child is the login's own command.
+		// In a recorded login, orphaned processes become children of pim-record. Its oldest child is the login's own
+		// command, so every other child is an orphan.
 		isAdopted := parent.Name == recorder && all.hasOlderSibling(p)
 		if (!hasParent || isAdopted) && p.Name != recorder && !slices.Contains(leaders, p.PID) {
 			found = append(found, p)

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// dhcpClients are the programs that ifupdown starts to renew a lease. BusyBox's udhcpc cannot be listed, because its
-// executable is also a shell.
+// dhcpClients are the programs that ifupdown starts to renew a lease. BusyBox's udhcpc is deliberately missing: the
+// same executable is also a shell, so listing it would let a shell outlive its grant.
 var dhcpClients = []string{"/usr/sbin/dhclient", "/usr/sbin/dhcpcd"}
 
 // DHCPClient returns the pids of a daemon if it is the system's DHCP client and runs as root, and otherwise nil. dhcpcd
@@ -47,8 +47,9 @@ func hasRealUIDOfRoot(pid int) bool {
 	return err == nil && uid == 0
 }
 
-// runsRootsFile reports whether only root can write a process's executable. It compares the files, because in another
-// mount namespace any program can have that path.
+// runsRootsFile reports whether a process runs an executable that only root can write. It also checks by device and
+// inode that this is the file we see at that path, because a process in another mount namespace could have any program
+// there.
 func runsRootsFile(pid int) bool {
 	const cached = unix.AT_STATX_DONT_SYNC // does not wait for a network or FUSE file system
 	var running, installed unix.Statx_t

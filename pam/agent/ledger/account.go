@@ -6,11 +6,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Stewards sign a listed user's account name. Any other user's account name is a claim in an ID token, and could be an
-// alias of a service account such as postgres. So until the agent has checked the claim, such a grant has no own
-// account, and none of the Unix groups or sudo rules that would apply to one.
+// If the policy lists a user, their account name is trusted, because the stewards signed it. Any other user's account
+// name comes from an ID token, and could be an alias of a service account such as postgres. So the ledger removes that
+// name from the grant until the agent has checked it. It also removes the Unix groups and sudo rules that would apply
+// to that account.
 
-// withoutClaimedAccount removes a proved grant's own account if no steward signed it, or if it may have to be created.
+// withoutClaimedAccount clears the user's account name in a verified grant if the agent must check it first, and keeps
+// the original in g.Claim. A check is needed if the policy does not list the user, or if the role creates accounts.
 func (g Grant) withoutClaimedAccount(doc *policy.Document) Grant {
 	_, listed := doc.People[g.Person]
 	needsNoCheck := listed && g.OwnAccount != policy.OwnAccountCreate
@@ -24,7 +26,8 @@ func (g Grant) withoutClaimedAccount(doc *policy.Document) Grant {
 	return g.withAccount(claim, "")
 }
 
-// withAccount sets the holder's own account, and keeps the Unix groups and sudo rules that have an account to apply to.
+// withAccount returns g with the user's own account set, and with the Unix groups and sudo rules of claim. If account
+// is "", it drops the groups. It then drops the sudo rules too, unless they work from a shared account.
 func (g Grant) withAccount(claim broker.Grant, account statement.Account) Grant {
 	g.Account = account
 	g.Sudo = claim.Sudo
@@ -62,8 +65,8 @@ func (l *Ledger) SetAccount(stem broker.Stem, claimed, account statement.Account
 	l.changed.Set()
 }
 
-// Claims returns the grants whose holder's account name the agent has to check, sorted by expiry. It omits grants that
-// have ended.
+// Claims returns the grants in which the agent must check the user's account name (those with Grant.Claim set), sorted
+// by expiry. It omits grants that have ended.
 func (l *Ledger) Claims() (found []Grant) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

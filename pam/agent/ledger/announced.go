@@ -11,13 +11,13 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// announced is the next policy revision, while it waits for its delay. This host adopts it when brokers do, but not
-// before the delay in the policy has passed by its own clock. So stewards have that long to object, even if an attacker
-// controls brokers and holds stolen keys.
+// announced is a signed policy revision that takes effect only after a delay, which the policy sets. This host adopts
+// it once the brokers have done so and the delay has also passed on its own clock. So stewards have that long to
+// object, even if an attacker controls the brokers and has stolen signing keys.
 //
-// The custodians' delay starts when the host first sees the revision. The stewards' delay starts at the host's last
-// contact before that, when brokers did not have the revision yet. Such revisions are routine, and a host that was
-// offline must not be unusable for another delay for each one that it missed.
+// If custodians signed the revision, the delay starts when this host first sees it. If stewards signed it, the delay
+// starts earlier, at the host's last contact with a broker before that. Stewards' revisions are routine, and a host
+// that was offline would otherwise be unusable for one full delay per missed revision.
 type announced struct {
 	Proof statement.Proof `json:"proof"`
 	Seen  statement.Time  `json:"seen"` // when this host first saw the revision, by the wall clock; used after a reboot
@@ -51,7 +51,9 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	r.announced.inForce = heldBack || inForce
 	err = r.followAnnounced()
 	if errors.Is(err, ErrStartOver) && len(early.Stewards) > 0 && !heldBack {
-		return nil // the revision was adopted on arrival, so no grants were skipped
+		// No need to restart the stream. The revision was adopted without waiting, so no grant arrived that this host
+		// could not verify.
+		return nil
 	}
 	return err
 }

@@ -46,8 +46,9 @@ func (l *Ledger) RepairBlockFiles(ctx context.Context) {
 // BlocksDigest returns a hash from which a broker can tell whether this host has missed a block or an unblock.
 func (l *Ledger) BlocksDigest() statement.Hash { return l.blocks.Digest() }
 
-// CheckSigners refuses a grant if a blocked key requested it, approved it, or named a key for it. Honest brokers have
-// already ended such a grant, unless a restore made them forget the block.
+// CheckSigners refuses a grant if a key that is now blocked signed any of its messages: the request, an approval, or
+// the naming of an SSH key for the grant. Honest brokers end such a grant themselves, unless they lost the block when
+// they were restored from a backup.
 func (l *Ledger) CheckSigners(stem broker.Stem) error {
 	g, known := l.Lookup(stem)
 	if !known {
@@ -56,8 +57,8 @@ func (l *Ledger) CheckSigners(stem broker.Stem) error {
 	return l.blocks.CheckSigners(g.ID, g.signers)
 }
 
-// CheckCaller refuses a process of a user's own account if a login with that user's blocked key could control it. It
-// also returns what the user should do next.
+// CheckCaller refuses sudo from a user's own account if one of that user's keys is blocked, and a login from before the
+// block may still be running. With the error, it returns what the user should do next.
 func (l *Ledger) CheckCaller(account statement.Account, uid uint32, pid int) (next string, err error) {
 	return l.blocks.CheckCaller(l.Chain(), account, uid, pid)
 }

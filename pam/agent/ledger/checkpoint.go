@@ -20,11 +20,12 @@ import (
 // This host saves the newest checkpoint of the audit log that it has verified. If a broker's audit log is shorter or
 // different, the host reports that and treats the broker as unreachable.
 
-// provePause is how long the host accepts heartbeats with a longer audit log without a new consistency proof, so that
-// ten thousand hosts do not fetch tiles at every heartbeat.
+// provePause is the minimum time between two checks that a broker's grown audit log extends the one that this host saw
+// before. In between, heartbeats are accepted without that check. It downloads parts of the Merkle tree, which ten
+// thousand hosts must not do at every heartbeat.
 const provePause = time.Minute
 
-// Reasons to ignore the heartbeat of a broker that may still be honest.
+// These errors make the host ignore a broker's heartbeat, but they do not prove that the broker is dishonest.
 var (
 	errBehind       = errors.New("its audit log is shorter than the one that another broker showed")
 	errNoCheckpoint = errors.New("it sent no audit log checkpoint, although this host has received one before")
@@ -110,10 +111,12 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 	return l.saveCheckpoint(shown)
 }
 
-// ProveNewAuditLog verifies the new part of the audit log over a connection that is about to carry a stream. Once the
-// stream is open, each request needs its own connection and handshake, which is costly when ten thousand hosts
-// reconnect at once. Errors are not logged, because the cause may be a restore, which only the stream reveals, and the
-// first heartbeat is checked anyway.
+// ProveNewAuditLog verifies that the broker's audit log extends the saved checkpoint, and saves the newer checkpoint.
+// Call it just before opening a stream, so that it can use the same connection. Afterwards each request would need a
+// new TLS handshake, which is costly when ten thousand hosts reconnect at once.
+//
+// It ignores errors, because the first heartbeat is checked anyway. An error may also just mean that the brokers were
+// restored from a backup, which the host learns only from the stream.
 func (r *Receiver) ProveNewAuditLog(source audit.Source) {
 	l := r.ledger
 	chain := r.ledger.Chain()
@@ -134,9 +137,9 @@ func (r *Receiver) ProveNewAuditLog(source audit.Source) {
 	}
 }
 
-// logRefusedCheckpoint logs why a checkpoint was refused. A contradiction is also reported to auditors, and the
-// checkpoint is saved as evidence. Both are throttled by kind of error, not by its text, because a broker controls the
-// rate of heartbeats and the numbers in the text.
+// logRefusedCheckpoint logs why a broker's checkpoint was refused. If no honest broker could have sent it, it also
+// reports that to the auditors and saves the checkpoint as evidence. The rate limits do not depend on the error's text.
+// Otherwise a broker could flood the log by sending many heartbeats, each with different numbers.
 func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 	l := r.ledger
 	if isContradiction(why) && !r.throttle.Recently("record\x00"+string(shown.Broker), time.Hour) {
@@ -162,8 +165,9 @@ func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 	l.logIfInvalid(l.agentDir.Put(shown.Text, storage.AsideDir, storage.CheckpointFile+"-"+string(shown.Broker)))
 }
 
-// verifiedCheckpoint returns the newest checkpoint, or nil if the policy no longer lists the key that signed it: what
-// a compromised broker signed must not count against honest ones for ever.
+// verifiedCheckpoint returns the newest audit log checkpoint that this host has verified. If the policy no longer lists
+// the key that signed it, it drops the checkpoint and returns nil. Otherwise a false checkpoint from a compromised
+// broker, since removed, would make this host reject the honest brokers for ever.
 func (r *Receiver) verifiedCheckpoint(chain policy.Chain) *audit.Signed {
 	l := r.ledger
 	l.mu.RLock()

@@ -53,8 +53,8 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	}
 	awaitsStewardsDelay := r.announced != nil && r.announced.inForce && r.announced.byStewards
 	if awaitsStewardsDelay {
-		// Do not count this heartbeat as contact, which would restart the delay for each later revision that this host
-		// has missed.
+		// Do not count this heartbeat as contact. The delay of a stewards' revision is measured from the last contact,
+		// so this host would then have to wait a full delay again for each further revision that it has missed.
 		return nil
 	}
 
@@ -84,15 +84,17 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	return nil
 }
 
-// skewPatience is how long the host stays with a broker whose clock differs from its own. The host's clock may be the
-// wrong one, and the host must still receive revocations and send reports.
+// skewPatience is how long the host stays connected to a broker whose clock disagrees with its own, before it tries
+// another broker. It does not leave at once, because its own clock may be the wrong one, and it must still receive
+// revocations and send reports.
 const skewPatience = 12 * time.Second
 
-// writePause is the time between two writes to disk or journal that a broker can cause.
+// writePause rate-limits the disk writes and log lines that a broker's messages can trigger: at most one of each kind
+// per writePause.
 const writePause = time.Second
 
-// saveContact writes the time of the last contact and the log index. These writes also show within a heartbeat that the
-// disk has failed.
+// saveContact saves the time of the last contact with a broker, and the log index. Because it writes after every
+// heartbeat, it also makes the agent notice a failing disk within seconds.
 func (r *Receiver) saveContact(contact Contact) {
 	l := r.ledger
 	now := l.clock.Boot()
@@ -108,5 +110,6 @@ func (r *Receiver) saveContact(contact Contact) {
 	}
 }
 
-// strictLimit is the greatest age of the last contact under `offline: strict`: three heartbeats.
+// strictLimit is how recently the host must have heard from a broker to start a session for a role with `offline:
+// strict`. It is three heartbeat intervals.
 const strictLimit = 15 * time.Second

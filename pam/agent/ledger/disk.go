@@ -2,18 +2,20 @@ package ledger
 
 import "pim-ssh/pam/storage"
 
-// The host keeps working if its disk is full, read-only or hung, because the state directory keeps every change in memory and in
-// /run. A reboot loses those changes, which may include a revocation or a policy revision. So if the disk still fails
-// after a reboot, no session starts until a broker has sent its policy and its list of active grants.
+// The host keeps working if its disk is full, read-only or hung, because pam/storage keeps unwritten changes in memory
+// and in /run. A reboot loses those changes, which may include a revocation or a policy revision. So if the disk still
+// fails after a reboot, no session starts until a broker has sent its policy and its list of active grants.
 //
-// If the disk works again, the host cannot tell the reboot from a power cut, which must not lock users out. It then
-// acts as if it had been offline since the last contact that was saved.
+// If the disk works again after the reboot, nothing shows that changes were lost. It looks like an ordinary power cut,
+// which must not lock users out. So the host acts as if it had been offline since the last contact that reached the
+// disk.
 
 const errNeedsList = StaleError("this host may have lost revocations in a disk failure, and has not " +
 	"reached a broker since")
 
-// checkUpToDate decides whether this host must wait for a broker's list of active grants. The decision is saved,
-// because the state on disk would still be out of date after a clean restart.
+// checkUpToDate sets l.needsList if the state on disk may lack revocations. New sessions then wait until a broker has
+// sent its list of active grants. It saves the flag in a marker file, because restarting the agent does not bring the
+// lost revocations back.
 func (l *Ledger) checkUpToDate() {
 	l.needsList = l.agentDir.MayBeOutOfDate() || l.agentDir.Has(storage.NeedsListFile)
 	if l.needsList {

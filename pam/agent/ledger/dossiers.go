@@ -21,8 +21,9 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 		if err := r.takeEnded(d.Request.Hash(), t); err != nil {
 			return err
 		}
-		// The tombstone is enough to end the grant, so leave the stored proof unchanged. A proof that includes the end
-		// no longer shows whose grant it was, and session reports still need that.
+		// takeEnded has ended the grant, so do not merge this proof into the stored one. A proof that includes the end
+		// no longer verifies as a grant, so the ledger would lose the user's name, which reports about the grant's
+		// sessions still need.
 		if g, known := l.Lookup(stem); known && g.Refused == nil {
 			return nil
 		}
@@ -37,7 +38,8 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 	return err
 }
 
-// addDossier verifies and saves a grant proof, unless it could replay a request whose tombstone has been deleted.
+// addDossier verifies and saves a grant proof. If the request may be one whose tombstone was already deleted, it
+// ignores the proof and returns forgotten. Otherwise a broker could revive an ended grant by sending its proof again.
 func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	l.saving.Lock()
 	defer l.saving.Unlock()
@@ -48,7 +50,9 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 		had := encodeDossier(held)
 		has := encodeDossier(d)
 		if bytes.Equal(had, has) || len(has) > watch.MaxFrame {
-			return false, nil // the merged proof has nothing new, or is larger than any frame that a broker can send
+			// Keep the stored proof if merging added nothing, or would grow it beyond the size limit for a broker's
+			// message.
+			return false, nil
 		}
 	} else if l.forgotten.Covers(d.Span()) {
 		return true, nil
@@ -56,8 +60,9 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	return false, l.proveAndSave(d, true)
 }
 
-// proveAndSave verifies a grant proof, saves it with the identity provider keys that verified it, and only then adds it
-// to the ledger. Unless isNew is set, the proof is saved only if it verifies. The caller holds l.saving.
+// proveAndSave verifies a grant proof, saves it to disk, and only then adds it to the ledger. The identity provider
+// keys that verified it are saved with it. isNew means that the proof has just arrived or changed, and is saved even if
+// it does not verify. The caller holds l.saving.
 func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
 	proved := l.proveWithCopies(d, before.kept) // l.mu is not held, so that logins and sudo do not wait for the signature checks

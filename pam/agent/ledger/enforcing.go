@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// enforcingPatience is how long an answer to sshd or sudo waits for the disk, once.
+// enforcingPatience is how long IsEnforcing waits for a hung disk, and so delays an answer to sshd or sudo. Only the
+// first call waits; later calls return at once until the disk responds.
 const enforcingPatience = 250 * time.Millisecond
 
 // IsEnforcing reports whether this host enforces. It reads the disk each time, and uses the last result if that hangs.

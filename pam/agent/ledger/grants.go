@@ -18,7 +18,8 @@ import (
 // Grant is a copy of what the ledger knows about one request. A Snapshot decides whether it may start a session.
 type Grant struct {
 	broker.Grant // the grant as it applies to this host; if Refused is set, only ID and Stem are valid
-	// When the grant's certificates expire; later than Until if the holder's eligibility ends sooner on this host.
+	// Certified is the expiry time in the grant's SSH certificates. It is later than Until if the grant is cut short on
+	// this host, because the user's eligibility for the role ends.
 	Certified  statement.Time
 	Refused    error              // why the grant proof does not verify under the current policy
 	Tombstone  *storage.Tombstone // how the grant ended; set once and never changed
@@ -97,9 +98,10 @@ func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
 		hostverify.CheckHost(g.Grant, host) == nil
 }
 
-// SameHolder reports whether a session of one grant may use the other. If only an identity provider vouches for the
-// holder, the keys must match too: the provider can issue a token for any name and subject, and all CI jobs of a
-// workload identity share one name.
+// SameHolder reports whether two grants belong to the same user, so that a session under one may use the other. For a
+// user who is identified only by an identity provider, the name is not enough, and the grants must also have the same
+// key. That is because the provider can issue a token for any name and subject, and all CI jobs of a workload identity
+// share one name.
 func SameHolder(a, b broker.Grant) bool {
 	if a.SignIn.ProvidersWord() && b.SignIn.ProvidersWord() {
 		return a.Person == b.Person && a.SignIn.Key == b.SignIn.Key
@@ -126,7 +128,8 @@ func (l *Ledger) Lookup(stem broker.Stem) (g Grant, known bool) {
 	return Grant{}, false
 }
 
-// Proved returns a grant that is proved and has not ended, or an error that says why it gives no access.
+// Proved looks up a grant, and returns it if its signatures have been verified and it has not ended. Otherwise it
+// returns an error that says why the grant gives no access.
 func (l *Ledger) Proved(stem broker.Stem) (Grant, error) {
 	g, known := l.Lookup(stem)
 	switch {
@@ -196,7 +199,8 @@ func (l *Ledger) extensions() map[broker.GrantID][]broker.Stem {
 	return found
 }
 
-// ErrUnknownGrant means that the ledger has no proof for a grant. Its text follows the grant's ID.
+// ErrUnknownGrant means that the ledger has no proof for a grant. Its text completes a sentence, as in "grant g-7k2mq
+// is not known to this host".
 var ErrUnknownGrant = errors.New("is not known to this host")
 
 func unknownGrant(stem broker.Stem) error {

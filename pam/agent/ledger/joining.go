@@ -6,13 +6,15 @@ import (
 	"path/filepath"
 )
 
-// joiningDir, in RunDir, has a file for each account whose logins must wait while a grant adds it to Unix groups. A
-// login reads its groups only once, and the PAM module does not ask the agent about an account that has no granted
-// groups yet. The module ignores a file after ten seconds, and no access decision depends on these files.
+// joiningDir, in RunDir, has a marker file for each account that a grant is about to add to Unix groups. The PAM module
+// delays logins to that account while the file exists, for at most ten seconds. Otherwise an early login would lack the
+// groups for its whole life. The agent cannot delay such a login itself, because the module does not ask it about an
+// account without granted groups. The files never change whether a login is allowed.
 const joiningDir = "joining"
 
-// DelayLogins makes logins to the holder's account wait for a grant's groups. It is called when a grant has just been
-// proved, and when it is first opened. The agent calls resume once the groups are in effect or have failed.
+// DelayLogins makes logins to the user's account wait until the account has been added to the grant's Unix groups. It
+// is called when a grant has just been verified, and again when the agent first sets it up. The agent calls resume once
+// adding the groups has succeeded or failed.
 func (l *Ledger) DelayLogins(proved Grant) (resume func()) {
 	g := *cmp.Or(proved.Claim, &proved.Grant)
 	isStarting := g.From <= l.clock.Now()+1 && !proved.IsOver(l.clock.Now())

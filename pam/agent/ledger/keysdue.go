@@ -28,12 +28,12 @@ func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
 type Waiting struct {
 	Grant    broker.GrantID
 	Issuer   statement.IssuerName
-	Since    time.Duration // boottime at which this agent first held the proof
-	LacksKey bool          // false if the key is known, but the proof is dated in the future
+	Since    time.Duration // boottime at which this agent received the proof or loaded it from disk
+	LacksKey bool          // true if the provider's key is missing; false if the proof is only dated in the future
 }
 
-// WaitingForKeys returns the grant proofs that are waiting for keys and have not ended or expired, in no particular
-// order.
+// WaitingForKeys returns the grant proofs that may verify after the next fetch of an identity provider's keys, in no
+// particular order. It omits those that have ended or expired.
 func (l *Ledger) WaitingForKeys() (found []Waiting) {
 	now := l.clock.Now()
 	l.mu.RLock()

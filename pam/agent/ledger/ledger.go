@@ -195,7 +195,8 @@ func lockOutOtherAgents(runDir string) (*os.File, error) {
 	return f, nil
 }
 
-// Close releases the agent lock, even if a child process that is just being started has the lock file open too.
+// Close releases the lock that keeps a second agent from running. It unlocks explicitly, because closing the file is
+// not enough while a newly forked child process still has it open.
 func (l *Ledger) Close() error {
 	return errors.Join(unix.Flock(int(l.lockFile.Fd()), unix.LOCK_UN), l.lockFile.Close())
 }
@@ -255,9 +256,10 @@ func (l *Ledger) Reload() error {
 	return nil
 }
 
-// Maintain advances the newest time seen. The agent's loop calls it at the start of each round.
+// Maintain updates the ledger's record of the latest time that this host has seen, by which it detects a clock that is
+// set back. The agent's loop calls it at the start of each round.
 func (l *Ledger) Maintain() {
-	l.agentDir.LimitReads() // startup is over, so all essential files have been read
+	l.agentDir.LimitReads() // from now on, reads give up on a hung disk; only at startup must they wait for it
 	l.advanceCertainTime()
 	l.raiseNewestTime()
 }

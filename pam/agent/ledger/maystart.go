@@ -21,8 +21,8 @@ type Snapshot struct {
 	Epoch      storage.Epoch
 	Contact    Contact
 	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last heartbeat
-	Rules      int64             // the brokers' rules version, from the last heartbeat; 0 before the first heartbeat
-	NewestTime statement.Time    // the newest time that this host has seen
+	Rules      int64             // the brokers' rules version (see Ledger.BrokerRules); 0 before the first heartbeat
+	NewestTime statement.Time    // the latest time that this host has seen, to detect a clock that is set back
 	Findings   Findings
 	needsList  bool // no session may start until a broker has sent its list of active grants; see disk.go
 
@@ -85,8 +85,8 @@ func (s Snapshot) MayOpen(g broker.Grant) error {
 	return g.LiveOn(s.Host, s.Now())
 }
 
-// MayExtend returns an error if an extension must not prolong the original grant's sessions. What keeps a grant from
-// starting sessions also keeps it from prolonging them, except that the extension's window need not have begun.
+// MayExtend returns an error if an extension must not prolong the original grant's sessions. It makes the same kind of
+// checks as MayOpen, but accepts an extension whose start time is still in the future.
 func (s Snapshot) MayExtend(extension broker.Grant) error {
 	if err := s.checkGranting(); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (s Snapshot) checkGranting() error {
 	return nil
 }
 
-// Reasons to refuse that callers tell apart.
+// These refusals are exported so that callers can recognise them with errors.Is.
 var (
 	ErrClockBehind = errors.New("this machine's clock is earlier than a time it has already seen: correct the clock " +
 		"(or, if that later time was wrong, delete /var/lib/pim-ssh/host/floor and restart pim-hostd)")

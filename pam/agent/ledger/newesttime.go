@@ -15,8 +15,8 @@ import (
 
 // The ledger remembers the newest time that this host has seen, and refuses grants while the clock is set back from it.
 
-// certainTime is a time that has passed even if this host's wall clock is wrong. It is the last time on which the host
-// and a broker agreed, plus the boottime that has elapsed since.
+// certainTime is a lower bound on the real time that holds even if this host's wall clock is wrong. It is the last time
+// at which the clocks of the host and a broker agreed, plus the time elapsed since then on the boottime clock.
 type certainTime struct {
 	time  statement.Time // 0 until a broker's clock has agreed with this host's
 	boot  time.Duration  // the boottime that corresponds to the time field
@@ -27,8 +27,8 @@ type certainTime struct {
 // stopped, unless the host reboots.
 const certainFile = "certain-time.json"
 
-// loadCertainTime restores the certainTime that an earlier agent saved during this boot. After a reboot it continues
-// from the time in the state directory.
+// loadCertainTime rebuilds the certainTime from inAgentDir, its saved value in the state directory. The time that has
+// passed since it was saved is counted too, unless the host has rebooted.
 func (l *Ledger) loadCertainTime(inAgentDir statement.Time) (certainTime, error) {
 	boot, err := l.loadBoottime(certainFile, inAgentDir, l.clock.Boot())
 	return certainTime{time: inAgentDir, boot: boot}, err
@@ -49,8 +49,9 @@ type timeInBoot struct {
 	Boottime int64          `json:"boottime"` // nanoseconds
 }
 
-// loadBoottime returns the boottime that was saved for a time during this boot, or else the fallback. It fails if a
-// shortage of resources prevents reading the file, because the fallback would then overwrite it.
+// loadBoottime reads from a file in /run which boottime corresponds to the wall time t. It returns the fallback if the
+// file is missing, or is for another time or another boot. If the read fails for lack of resources, it returns an error
+// instead, because a later save would overwrite the correct value with the fallback.
 func (l *Ledger) loadBoottime(file string, t statement.Time, fallback time.Duration) (time.Duration, error) {
 	var f timeInBoot
 	data, err := os.ReadFile(filepath.Join(l.config.RunDir, file))
@@ -67,7 +68,8 @@ func (l *Ledger) saveBoottime(file string, t statement.Time, boot time.Duration)
 	data, err := json.Marshal(timeInBoot{t, l.config.BootID, int64(boot)})
 	l.logIfInvalid(err)
 	if err == nil {
-		// If this fails, the state directory still has the wall time.
+		// Ignore the error. Without this file, the next agent falls back to the wall time that is saved in the state
+		// directory.
 		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, file), data)
 	}
 }
@@ -102,11 +104,12 @@ func (l *Ledger) saveNewestTime(newest statement.Time) {
 	l.logIfInvalid(l.agentDir.PutTime(storage.NewestTimeFile, newest))
 }
 
-// advanceCertainTime updates l.certain, the time that is known to have passed.
+// advanceCertainTime updates l.certain, the lower bound on the real time.
 //
-// It also lowers l.newestTime if only this host's clock ever showed that time, and a broker agrees with the clock now.
-// Otherwise a clock that was briefly ahead would lock everyone out. l.newestTime never drops below l.certain, even with
-// a compromised broker and a clock that is set back.
+// It also recovers from a clock that was briefly ahead. That leaves l.newestTime in the future, so the corrected clock
+// would seem to be set back, and everyone would be locked out. So if a broker now agrees with the clock, l.newestTime
+// is lowered again. It never drops below l.certain, even if the broker is compromised and the clock really was set
+// back.
 func (l *Ledger) advanceCertainTime() {
 	s := l.Snapshot()
 	c := &l.certain
@@ -140,7 +143,8 @@ func (l *Ledger) advanceCertainTime() {
 	}
 }
 
-// rewindForgotten corrects the summary of deleted tombstones after the clock turned out to have been ahead.
+// rewindForgotten is called when the clock turns out to have been ahead. It cuts the time spans in l.forgotten back to
+// the present, because the host refuses all requests within those spans, and would otherwise refuse new requests.
 func (l *Ledger) rewindForgotten(now statement.Time) {
 	l.saving.Lock()
 	defer l.saving.Unlock()

@@ -29,7 +29,7 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	case errors.Is(err, policy.ErrAnnounced):
 		return r.takeAnnounced(p, true)
 	case errors.Is(err, policy.ErrGap) && r.announced != nil:
-		return nil // this revision follows a delayed one, and is requested again after the delay
+		return nil // The previous revision is still waiting out its delay. This one is fetched again once that has been adopted.
 	case errors.As(err, &fork):
 		if l.agentDir.IsConfirmed(l.Chain(), fork.Revision) {
 			return nil
@@ -56,8 +56,9 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	return r.followPolicy(next)
 }
 
-// TakeStewardsPolicies adopts revisions from an unauthenticated source, as long as stewards signed them and they have
-// no delay. Other revisions are accepted only from brokers, which announce them to everyone.
+// TakeStewardsPolicies adopts policy revisions that came from a source other than an authenticated broker. It accepts
+// only revisions that stewards signed and that take effect without a delay. All others must come from a broker, because
+// brokers announce them to everyone first.
 func (r *Receiver) TakeStewardsPolicies(proofs []statement.Proof) {
 	known := r.ledger.Chain()
 	newest := known.AdvanceUnverified(proofs)
@@ -75,8 +76,8 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 	l.saving.Lock()
 	var err error
 	if !maps.Equal(l.Chain().Current().Brokers, next.Current().Brokers) {
-		// Reset the log index. A broker that is now removed may have reported a false index, which would make the other
-		// brokers seem behind.
+		// The set of brokers has changed, so forget the highest log index seen. A removed broker may have reported a
+		// falsely high index, which would make all remaining brokers look out of date.
 		r.reachedIndex = 0
 		r.savedIndex = 0
 		err = l.agentDir.PutNumber(storage.LogIndexFile, 0)

@@ -22,7 +22,8 @@ import (
 // the verified policy. pam/uplink/follow schedules the fetch and supplies the connection, so it can delay the keys but
 // not choose them.
 
-// KeysLife is how long cached keys can verify new grants. It limits how long brokers can hide that a key was withdrawn.
+// KeysLife is how long an identity provider's cached keys are trusted for new grants. Brokers can prevent the host from
+// refreshing the keys, so this limits how long they can keep a key in use after the provider has withdrawn it.
 const KeysLife = 24 * time.Hour
 
 // keysFile keeps the cached keys across a restart of the agent. It is in /run, because their boottime is meaningless

@@ -18,16 +18,17 @@ type Limits struct {
 	Dossiers   int // above this, grant proofs that give no access are dropped
 }
 
-// DefaultLimits returns a host's limits. Live grants may exceed Dossiers, because brokers limit them only per user.
+// DefaultLimits returns the limits for a real host. Proofs of active grants are never dropped, so there can be more of
+// them than the Dossiers limit: brokers limit the number of grants only per user.
 func DefaultLimits() Limits { return Limits{Tombstones: 16_384, Dossiers: 4096} }
 
 const (
-	// endRetention is how long a tombstone and its grant proof are kept after the last possible window of their
-	// request.
+	// endRetention is how long the ledger keeps an ended request's tombstone and grant proof. It counts from the last
+	// moment at which the request could have given access.
 	endRetention = statement.Day
 	expiryPause  = time.Hour // the interval between searches for expired tombstones
 	forgetAtOnce = 1024      // most tombstones deleted per call of Prune, so that it does not hold up the loop
-	maxCarrying  = 2048      // the maximum number of extensions per user that are kept to let older sessions continue
+	maxCarrying  = 2048      // the most extensions per user that inUse protects from being deleted
 )
 
 // Prune deletes expired tombstones and keeps the ledger within its limits. It keeps the grants in onMachine, which are
@@ -43,8 +44,9 @@ type idleEnd struct {
 	span    broker.RequestSpan
 }
 
-// forgetEnds deletes expired tombstones and their grant proofs. Above the limit it also deletes those of the user who
-// has the most, so that one user cannot displace another's. The summary in l.forgotten replaces them.
+// forgetEnds deletes expired tombstones and their grant proofs. If there are too many tombstones, it also deletes
+// unexpired ones, from the user who has the most, so that one user cannot push out another's. It adds each deleted
+// request's time span to l.forgotten, so that the request is still refused.
 func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	m := l.clock.Moment()
 	l.mu.RLock()
@@ -73,7 +75,8 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	l.mu.Lock()
 	for i, e := range ends {
 		requests[i] = e.request
-		// Cap the time span, so that a broker cannot invalidate future requests by naming a future time.
+		// The host refuses requests within this span, so do not let it cover requests from the future. Otherwise a
+		// broker could block new requests by reporting an ended request with a future date.
 		l.forgotten.Add(e.span.Before(max(m.Now(), l.newestTime)), now)
 		delete(l.tombstones, e.request)
 		delete(l.dossiers, broker.StemOf(e.request))
@@ -117,7 +120,8 @@ func chooseEnds(idle []idleEnd, now statement.Time, crowded bool) []idleEnd {
 	return chosen[:min(len(chosen), forgetAtOnce)]
 }
 
-// idleEnds returns the tombstones of requests that the agent has no more work for.
+// idleEnds returns the tombstones that may be deleted. It omits those whose grant is still in use on this host, or
+// whose end has not been reported yet.
 func (l *Ledger) idleEnds(onMachine []broker.Stem) []idleEnd {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -132,9 +136,9 @@ func (l *Ledger) idleEnds(onMachine []broker.Stem) []idleEnd {
 	return ends
 }
 
-// inUse returns the grants that must be kept: those set up on this host, and the extensions, even expired ones, that
-// keep their sessions running. It includes only the first maxCarrying extensions of each user. If the others are
-// dropped, that user's oldest sessions end. The caller holds mu.
+// inUse returns the grants that must not be deleted. These are the grants that are set up on this host, and the chains
+// of extensions that keep their sessions running. A chain needs its expired extensions too. Only maxCarrying extensions
+// per user are protected; if further ones are deleted, that user's oldest sessions end. The caller holds mu.
 func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
 	extensions := l.extensions()
 	inUse := map[broker.Stem]bool{}

@@ -11,14 +11,16 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// When an operator removes this host from the deployment, the brokers send it the signed removal and nothing more.
-// The host ends everything that runs under grants and never starts anything again. It continues to refuse, because a
-// removed host must not become an open one. Root can restore /etc, or enrol the machine again.
+// When an operator removes this host from the deployment, the brokers send it the signed removal and nothing more. The
+// host ends all sessions under grants and never starts another. It keeps enforcing, so that removing a host does not
+// give anyone access to it. Root can then undo pim-ssh's changes to /etc, or enrol the machine again.
 
-// takeRemoval verifies a signed message that removes this host. The signer must have been an operator in the policy
-// revision that the message names. That can be any old revision, so stewards may list which of a key's signatures
-// remain valid, and the message must then be on that list. A valid removal stops new sessions, is saved, and then ends
-// all grants.
+// takeRemoval verifies a signed message that removes this host. If it is valid, takeRemoval stops new sessions, saves
+// the message, and then ends all grants.
+//
+// The signer must have been an operator in the policy revision that the message names. A former operator could still
+// sign a message that names an old revision. To prevent that, stewards can list in the policy which of a key's
+// signatures remain valid, and the message must then be on that list.
 func (r *Receiver) takeRemoval(p statement.Proof) error {
 	l := r.ledger
 	removal, err := hostverify.VerifyRemoval(l.Chain(), p)

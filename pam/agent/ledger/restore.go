@@ -18,8 +18,8 @@ import (
 // which begins a new epoch, and every stream sends it first. This host then ends all its grants, permanently refuses
 // all earlier requests, and rejects any broker that still uses the old audit log.
 
-// takeRestore verifies a signed message that the brokers were restored from a backup. It begins that restore's epoch if
-// it is newer than the current epoch.
+// takeRestore verifies a signed message that says the brokers were restored from a backup. If that restore is newer
+// than the last one that this host knows, it calls beginEpoch, which ends all earlier grants.
 func (r *Receiver) takeRestore(p statement.Proof) error {
 	s := r.ledger.Snapshot()
 	if p.Hash() == s.Epoch.Proof.Hash() && !s.Epoch.IsZero() {
@@ -50,7 +50,8 @@ func (r *Receiver) takeRestore(p statement.Proof) error {
 	return nil
 }
 
-// checkRestore verifies a restore by the policy that it names, and reports whether its signer is still an operator.
+// checkRestore verifies a signed restore message against the current policy, and returns isOperator if that succeeds.
+// Otherwise it tries the older revision that the message names, because the signer may no longer be an operator.
 func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore, isOperator bool, err error) {
 	if body, err = broker.CheckNewRestore(chain, p); err == nil {
 		return body, true, nil
@@ -69,15 +70,18 @@ func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore
 	return body, false, err
 }
 
-// hasSameCustodians reports whether the custodians who had to sign a restore under a revision could sign one today.
+// hasSameCustodians reports whether the current policy has the same custodians as the given revision, and requires no
+// more of their signatures. If so, the custodians who signed a restore back then would still be enough today.
 func hasSameCustodians(chain policy.Chain, revision uint64) bool {
 	then := chain.Until(revision).Current().Breakglass
 	now := chain.Current().Breakglass
 	return then != nil && now != nil && then.Needed >= now.Needed && maps.Equal(then.Custodians, now.Custodians)
 }
 
-// beginEpoch saves the new epoch after a restore, and then ends all grants that were requested before it. It drops the
-// saved audit log checkpoint only if the backup lacks events, and the current policy still lists the operator or
+// beginEpoch saves a restore of the brokers from a backup, and then ends all grants that were requested before it.
+//
+// If the backup may lack events, the restored audit log could contradict this host's saved checkpoint, so the
+// checkpoint is dropped. That requires isInOffice, which means that the current policy still lists the operator or the
 // custodians who signed the restore.
 func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 	l := r.ledger

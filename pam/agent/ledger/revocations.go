@@ -8,7 +8,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// A grant can end before its window does. That needs no proof, because it only takes access away.
+// This file ends grants before they expire. The host requires no signature for that, because ending a grant only takes
+// access away.
 
 // RevokeAll permanently ends every grant. It is used when the host can no longer receive revocations.
 func (l *Ledger) RevokeAll(why string) { l.revoke(why, func(Grant) bool { return true }) }
@@ -35,8 +36,8 @@ func (l *Ledger) revokeEach(why string, grants map[broker.GrantID]*heldDossier) 
 	l.changed.Set()
 }
 
-// takeEnded accepts a broker's claim that a request has ended. It adds the tombstone even above the limit, which Prune
-// enforces afterwards.
+// takeEnded handles a broker's message that a request has ended, by saving a tombstone for it. It does so even if that
+// exceeds Limits.Tombstones; Prune deletes the excess later.
 func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error {
 	l := r.ledger
 	stem := broker.StemOf(request)
@@ -54,7 +55,9 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	}
 	t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, l.clock.Now())))
 	old, wasKnown := l.tombstones[request]
-	if wasKnown { // only widen the tombstone's time span, because the broker that first reported it may have lied
+	// Keep the existing tombstone, but widen its time span to cover the new one. The broker that first reported the end
+	// may have lied about the span.
+	if wasKnown {
 		t = storage.Tombstone{How: old.How, At: old.At, Span: old.Span.Join(t.Span)}
 	}
 	l.tombstones[request] = t
@@ -74,8 +77,9 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	return err
 }
 
-// completeList handles the log index of a heartbeat. On a stream that started from the beginning, the first such
-// heartbeat completes the list of grants, so every grant that the broker did not list is ended.
+// completeList handles a heartbeat that carries a log index. On a stream that starts from the beginning, the broker
+// sends all its active grants before the first such heartbeat. So at that heartbeat, the host ends every grant that the
+// broker did not send.
 func (s *Stream) completeList(index uint64) {
 	r := s.receiver
 	l := s.receiver.ledger
@@ -88,7 +92,9 @@ func (s *Stream) completeList(index uint64) {
 			l.noteListed()
 		}
 	} else if s.fromBeginning && !s.listDone && l.Snapshot().needsList {
-		r.skipped.mayLackEnd = true // request the full list of grants again, because later streams would only resume this stream
+		// The host needs a full list of grants, but this broker's list is out of date. Make it request a list again,
+		// because later streams would otherwise resume from here and never send one.
+		r.skipped.mayLackEnd = true
 	}
 	s.listDone = true
 	r.reachedIndex = max(r.reachedIndex, index)

@@ -16,8 +16,8 @@ import (
 // The identity provider's keys that verified a grant are saved with its proof. They stay valid for that grant alone, so
 // a key rotation does not end it. A proof whose key this host lacks gives no access, and is retried after each fetch.
 
-// withKeptKeys adds one grant's saved keys to the policy. They outlast a revision that changes the provider's URL or
-// CA.
+// withKeptKeys returns the policy plus the identity provider keys that were saved with one grant. It labels them with
+// the provider's current URL and CA, so that they stay valid if a revision changes those.
 func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 	var sets []policy.KeySet
 	for name, keys := range kept {
@@ -26,9 +26,12 @@ func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 	return chain.WithKeys(sets)
 }
 
-// proveWithCopies verifies a grant proof that may need identity provider keys besides those saved with it. It takes the
-// extra keys from the cache or the policy. They are saved only if they verify a grant that is not dated in the future.
-// Otherwise a stolen key could be stored now, and used long after it has been withdrawn.
+// proveWithCopies verifies a grant proof. If the identity provider keys that were saved with the proof (kept) are not
+// enough, it also tries the cached keys and those in the policy.
+//
+// An extra key is saved with the grant only if the grant verifies and is not dated in the future. Otherwise someone
+// with a stolen key could send a future-dated grant now, and it would still work long after the provider has withdrawn
+// the key.
 func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Grant {
 	chain := l.Chain()
 	host := l.Host()
@@ -66,15 +69,16 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 		g = prove(chain, d, kept, host)
 		if g.Refused != nil {
 			g.Refused = ahead
-			g.awaits = copied // retry the proof later, because this host's clock may be behind
+			g.awaits = copied // makes the ledger retry the proof later, because this host's clock may just be behind
 			g.isAhead = true
 		}
 	}
 	return g
 }
 
-// proveSaved verifies a saved grant proof with its saved keys. If the proof is dated in the future, it deletes those
-// keys, on disk too. Version 0.3.0 saved the policy's keys with such proofs.
+// proveSaved verifies a grant proof from disk, using the identity provider keys that were saved with it. A proof that
+// is dated in the future must have no saved keys (see proveWithCopies). Version 0.3.0 did save them, so proveSaved
+// deletes them, on disk too.
 func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
 	d := saved.Dossiers[stem]
 	host := saved.Enrolment.Host

@@ -9,16 +9,17 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// A frame that this host cannot process does not end the stream, because a revocation may come next. The host skips the
-// frame, reports a finding, and requests the full list of grants again.
+// If this host cannot process a frame (a message from the broker), it keeps the stream open, because a revocation may
+// come next. It skips the frame, reports a finding, and later requests the full list of grants again.
 //
-// The skipped frame may itself have been a revocation, so heartbeats do not count as contact until a full list has
-// arrived. That list ends every grant that it does not show as active, even if parts of it cannot be read.
+// The skipped frame may itself have been a revocation. So until the full list has arrived, the host counts as offline,
+// whatever heartbeats it gets. It then ends every grant that it does not find in that list, even if it could not read
+// some of the entries.
 
 // Pauses before the whole list is requested again.
 const (
-	relistSoon  = 10 * time.Second // the pause if a revocation may have been missed
-	relistLater = time.Hour        // the pause if the skipped frame hid no revocation; it will probably be skipped again
+	relistSoon  = 10 * time.Second // used if a skipped frame may have been a revocation
+	relistLater = time.Hour        // used otherwise; long, because the same frame will probably fail again
 )
 
 // skipped tracks the frames that this host has skipped since the last full list. Times are boottimes, and 0 means
@@ -35,7 +36,9 @@ func (s *Stream) Skip(bad *watch.BadFrame) {
 	s.skip(bad, !bad.InList || s.listDone || !s.fromBeginning)
 }
 
-// skipIfFailed skips a frame that could not be applied, unless the error requires a new stream.
+// skipIfFailed handles the result of applying a frame. It returns ErrStartOver unchanged, which ends the stream. For
+// any other error it records the frame as skipped and returns nil. mayBeEnd says whether the frame may have ended a
+// grant.
 func (s *Stream) skipIfFailed(err error, mayBeEnd bool) error {
 	if err == nil || errors.Is(err, ErrStartOver) {
 		return err

@@ -16,17 +16,17 @@ import (
 type Receiver struct {
 	ledger  *Ledger
 	reports Reports
-	// beforeRestore is called for a verified restore from backup, before the new epoch is saved. Its second argument is
-	// the previous epoch.
+	// beforeRestore is called when the host has verified that the brokers were restored from a backup, before it saves
+	// that. Each restore begins a numbered epoch; known is the host's epoch until now.
 	beforeRestore func(restore statement.Restore, known uint64)
 	throttle      *clock.Throttle // limits log lines, because a broker controls how often it causes them
 
 	reachedIndex     uint64        // the highest log index received from a broker that is in the current policy
 	savedIndex       uint64        // the reachedIndex that this receiver last saved
 	contactSavedAt   time.Duration // boottime at which the last contact was saved; 0 if it never was
-	auditLogProvedAt time.Duration // boottime at which new events of the audit log were last proved
-	restoreProved    bool          // this host has verified that the current audit log extends the restored audit log
-	announced        *announced    // nil if no revision is announced
+	auditLogProvedAt time.Duration // boottime when this host last verified that the audit log had only grown
+	restoreProved    bool          // the audit log was verified to continue from the backup of the last restore
+	announced        *announced    // the policy revision that is waiting out its delay, or nil
 	skipped          skipped
 
 	lastShown, lastSaved checkpointCache
@@ -47,21 +47,21 @@ func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore stateme
 	}
 }
 
-// Stream is the frames of one connection to a broker.
+// Stream processes the frames (messages) that arrive over one connection to a broker.
 //
-// A stream from the beginning lists all live grants before its first heartbeat. When that list is complete, a grant
-// that is not on it has ended while this host had no stream.
+// A stream either resumes an earlier one or starts from the beginning. In the second case, the broker sends all active
+// grants before its first heartbeat. Any grant that it does not send must have ended while this host was disconnected.
 type Stream struct {
 	receiver *Receiver
 	auditLog audit.Source // reads this broker's audit log
 	beganAt  time.Duration
 
 	fromBeginning bool
-	listDone      bool // a heartbeat with a log index has come
+	listDone      bool // the broker has sent its initial updates, which end with a heartbeat that has a log index
 	listed        map[broker.Stem]bool
-	epochShown    bool // the broker has shown the restore that this host knows, or a later one that was accepted
+	epochShown    bool // the broker has shown that it did not miss the last restore from backup that this host knows of
 	skippedAny    bool // this host skipped a frame
-	mayLackEnd    bool // a skipped frame may have ended a grant in a way that the list of grants would not show
+	mayLackEnd    bool // a frame was skipped that may have revoked a grant that this stream lists as active
 }
 
 // NewStream begins a stream. auditLog must read from the same broker.
@@ -109,7 +109,8 @@ func (s *Stream) take(frame watch.Frame) error {
 		s.fromBeginning = true // the broker could not resume from our position, and sends everything again
 	}
 
-	// A broker that missed a restore could serve grants that the restore cancelled, so it must show the restore first.
+	// If this host knows that the brokers were restored from a backup, the broker must send that restore message before
+	// any grant or heartbeat. A broker that missed the restore could serve grants that the restore cancelled.
 	if (frame.Dossier != nil || frame.Beat != 0) && !s.epochShown {
 		if known := r.ledger.Snapshot(); known.Epoch.MustBeShown(known.Chain) {
 			return ErrOldEpoch

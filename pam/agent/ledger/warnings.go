@@ -110,7 +110,8 @@ func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
 		"this host cannot verify a broker's audit log, so it treats that broker as unreachable: "+why.Error(), next))
 }
 
-// warnOfOldEpoch sets a finding that this host disconnected from a broker because of the broker's epoch.
+// warnOfOldEpoch sets a finding that this host disconnected from a broker, because the two disagree about the latest
+// restore from backup.
 func (l *Ledger) warnOfOldEpoch(why error) {
 	epoch := l.Snapshot().Epoch.Epoch
 	l.setWarning(finding.New(finding.AuditLogNotBelieved, "record",
@@ -120,8 +121,9 @@ func (l *Ledger) warnOfOldEpoch(why error) {
 			"pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
 }
 
-// recentEnds counts the tombstones of requests that are recent enough to be still pending, in total and by user. If
-// Prune must delete such a tombstone, some of that user's pending requests become invalid on this host.
+// recentEnds counts the tombstones of recent requests, in total and by user. Deleting a tombstone makes this host
+// refuse that user's older requests too. That matters for recent tombstones, because some of those older requests may
+// still be pending.
 func (l *Ledger) recentEnds() (all int, byPerson map[statement.Person]int) {
 	now := l.clock.Now()
 	l.mu.RLock()
@@ -136,7 +138,8 @@ func (l *Ledger) recentEnds() (all int, byPerson map[statement.Person]int) {
 	return all, byPerson
 }
 
-// EndsUsed returns the fraction of the tombstone limit, from 0 to 1, that recent requests use.
+// EndsUsed returns how full the table of ended requests is: the number of recent tombstones, divided by
+// Limits.Tombstones.
 func (l *Ledger) EndsUsed() float64 {
 	recent, _ := l.recentEnds()
 	return float64(recent) / float64(l.config.Limits.Tombstones)

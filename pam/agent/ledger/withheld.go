@@ -76,8 +76,9 @@ func (s Snapshot) WhyRoleWithheld(g broker.Grant) error {
 	return s.Findings.Past
 }
 
-// WhyWithheld returns an error if one kind of access is blocked for a valid grant. Grants with full root keep sudo
-// despite an unauthorised sudo rule, because it gives their holders nothing more and they can remove it.
+// WhyWithheld returns an error if one kind of access is blocked for a valid grant. A finding about an unauthorised sudo
+// rule does not block sudo for a grant with full root. That user gains nothing from the rule, and can use sudo to
+// remove it.
 func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 	why := s.Findings.Withheld[part]
 	if part == finding.Sudo {

@@ -1,15 +1,16 @@
 // Package socketdir gives each grant its own directory for the sockets of tmux and screen.
 //
-// Those programs find their server by a socket that depends on the account alone. Under a shared account, one user's
-// jobs would then run in another's server, and end with the other's window. So the PAM module points both programs to
-// the grant's directory (pam/module/socketdir.c). This is a convenience and no barrier between users of one account, so
-// grants open and end whether or not it works.
+// Those programs find their server through a socket whose path depends only on the account. If alice and bob both log
+// in as root, bob's jobs would run in alice's tmux server, and be killed when her grant ends. So the PAM module points
+// both programs to the grant's directory (pam/module/socketdir.c). This is a convenience, not a security boundary, so a
+// failure here never keeps a grant from opening or ending.
 //
 // A grant and its extensions share one directory, which never moves, because tmux remembers its real path. One symlink
 // points to that directory, and each grant has a hard link to the symlink. So the link count says how many grants still
 // use the directory.
 //
-// The directories of one user have a common parent, in which the module finds their other screen sessions.
+// All directories of one user have the same parent, so that the PAM module can find that user's screen sessions under
+// other grants.
 package socketdir
 
 import (

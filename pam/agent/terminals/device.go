@@ -80,9 +80,10 @@ func devicesOf(all map[int]system.Stat) []device {
 	return slices.Sorted(maps.Keys(shown))
 }
 
-// belongsTo reports whether the terminal's owner also owns one of the given processes on that terminal, or its parent.
-// The parent counts because sudo's terminal belongs to sudo's caller. The device number alone proves little, because
-// anyone can mount terminals with the same numbers in their own namespace.
+// belongsTo reports whether this host's terminal t really is used by one of the given processes. A matching device
+// number is not enough, because anyone can create terminals with the same numbers in their own namespace. So the
+// terminal's owner must also be the user of that process, or of its parent. The parent counts because sudo's terminal
+// is owned by the user who ran sudo.
 func (t device) belongsTo(all map[int]system.Stat) bool {
 	path, known := t.path()
 	var info unix.Stat_t

@@ -20,8 +20,8 @@ type Finding struct {
 	ID ID `json:"id"`
 	// The file, program or account concerned; never reword this text, because host.yaml accepts findings by it.
 	Where string `json:"where"`
-	// What describes the problem. Never reword it if host.yaml can accept the finding, because brokers compare the
-	// text.
+	// What describes the problem. Never reword it for a finding that host.yaml can accept. Brokers remember the text of
+	// accepted findings, and raise an alert if it changes.
 	What      string `json:"what"`
 	Next      string `json:"next"` // tells the user how to fix the problem
 	Kind      Kind   `json:"kind,omitzero"`
@@ -48,20 +48,22 @@ const (
 	// Written means that a file that enforce wrote was changed. The agent restores it, and blocks access only if that
 	// fails.
 	Written Kind = "written"
-	// Mended is like Written, but the change only locks somebody out or keeps break-glass sessions from expiring.
+	// Mended also means that a file that enforce wrote was changed, and the agent restores it. Unlike with Written, the
+	// change is no bypass of grants: it only locks somebody out, or keeps break-glass sessions from expiring.
 	Mended Kind = "mended"
 	// Widens means that our certificates, rules or groups would give more than a grant allows. That kind of access is
 	// blocked.
 	Widens Kind = "widens"
 	// OtherWay: somebody can get privileges without a grant. Grants continue.
 	OtherWay Kind = "other_way"
-	// Unread means that a file cannot be read, or that a tool rejects it. The parts in Withholds stay blocked only if
-	// an earlier finding had already blocked them.
+	// Unread means that a check could not run, because a file is unreadable or a tool rejects it. Such a finding blocks
+	// nothing new. Its Withholds field lists the kinds of access that could not be checked, for which earlier findings
+	// stay in effect.
 	Unread Kind = "unread"
 	// Unfit: the host cannot do its work, or needs a repair. Nobody gains a privilege.
 	Unfit Kind = "unfit"
-	// Connection means that the host cannot do its work, for a reason that the brokers notice themselves. Nobody gains a
-	// privilege.
+	// Connection means a problem that the brokers notice without a report, such as a host that cannot reach them. The
+	// host cannot do its work, but nobody gains a privilege.
 	Connection Kind = "connection"
 	// Warning means that the host cannot tell whether the problem gives anyone access. Only `pim-hostd doctor` checks
 	// for such problems, and they do not make it fail.
@@ -73,11 +75,13 @@ type Part string
 
 // These are all the kinds of access that a finding can block.
 const (
-	Logins     Part = "logins"     // logins by certificate
-	Sudo       Part = "sudo"       // sudo under grants that do not give full root; blocked through PAM
-	SudoRules  Part = "sudo_rules" // sudo under all grants; blocked by removing their sudo rules, because sudo is not asking PAM
-	Groups     Part = "groups"     // Unix groups
-	OneAccount Part = "account"    // logins and sudo as the account in Finding.Where
+	Logins Part = "logins" // logins by certificate
+	Sudo   Part = "sudo"   // sudo under grants without full root; the agent refuses it when PAM asks
+	// SudoRules is sudo under any grant. The agent blocks it by removing the grants' sudo rules, which works even if
+	// sudo does not ask PAM.
+	SudoRules  Part = "sudo_rules"
+	Groups     Part = "groups"  // Unix groups
+	OneAccount Part = "account" // logins and sudo as the account in Finding.Where
 
 	RecordedLogins Part = "recorded_logins" // logins under roles with record: required
 	RecordedSudo   Part = "recorded_sudo"   // sudo under roles with "record: required"

@@ -1,17 +1,18 @@
 package finding
 
-// Subject distinguishes findings that share an id but affect grants differently. It is one of the constants below, or
-// the name of the PAM service or sudo option concerned.
+// Subject says what a finding is about, where its ID alone does not determine the effect. For example, PAMNotCalled
+// blocks logins if the subject is "sshd", and sudo if it is "sudo". A Subject is one of the constants below, or the
+// name of a PAM service or sudo option.
 type Subject string
 
 // Subjects other than PAM services and sudo options.
 const (
 	AboutPrincipals     Subject = "principals"      // the sshd keywords that make sshd ask the agent
-	AboutServiceAccount Subject = "service account" // a sudo rule that names no user's account
+	AboutServiceAccount Subject = "service account" // a sudo rule that applies only to service accounts
 	AboutLoginSessions  Subject = "login sessions"  // the shared PAM stack that calls pam_systemd
 	AboutRoot           Subject = "root"            // root's own user manager
 	AboutOthersFiles    Subject = "others' files"   // an account or a unit file that enforce may not change
-	AboutSkippedLine    Subject = "skipped line"    // a line of sudoers that sudo skips
+	AboutSkippedLine    Subject = "skipped line"    // an invalid sudoers line, which sudo-rs ignores
 )
 
 // New returns a finding whose Kind and Withholds fields are derived from its ID.
@@ -27,11 +28,13 @@ func NewAbout(about Subject, id ID, where, what, next string) Finding {
 func meaning(id ID, about Subject) (Kind, Part) {
 	switch id {
 	case ConsoleMode, FileChanged, FileGone, PAMMovesSessions, SchedulerOpen:
-		return Written, "" // any bypass that the change causes is a separate finding, and cron and at also ask PAM
+		// Block nothing. If the change opens a bypass, another finding reports and blocks that. And our PAM module
+		// still refuses cron and at.
+		return Written, ""
 	case AccountNotGoverned, UserManager:
-		return Written, Logins // a session, or what it starts, would be in no grant's unit
+		return Written, Logins // a session or its processes could run outside the grant's unit, and outlive it
 	case SudoersNoDeny:
-		return Written, Sudo // an old rule would let the holder of any grant run more
+		return Written, Sudo // with any grant, a user could also use their old sudo rules
 
 	case BreakglassSessions, BreakglassKeys, BreakglassPAM, PAMAsksPassword, PAMRunuser, SSHDPenalties:
 		return Mended, ""
@@ -45,15 +48,15 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Widens, Logins // a certificate would open another account, or outlive the window
 	case SSHDMatchBeforeOurs, SSHDOverruled:
 		if about == AboutPrincipals {
-			return Widens, Logins // sshd would not ask the agent which certificates count
+			return Widens, Logins // sshd would accept certificates without asking the agent
 		}
 		return OtherWay, ""
 
 	case SudoConfPlugin, SudoConfPluginDir, SudoersOfNoGrant, SudoersSources:
-		return Widens, Sudo // other rules would decide what the holder of a grant runs
+		return Widens, Sudo // sudo could let a user with a grant run more than the grant's rules allow
 	case SudoersRuleBehindDeny:
 		if about == AboutServiceAccount {
-			return OtherWay, "" // PAM refuses whoever holds no grant
+			return OtherWay, "" // block nothing: a service account holds no grant, so PAM refuses its sudo
 		}
 		return Widens, Sudo
 	case SudoWithoutPAM:
@@ -67,9 +70,11 @@ func meaning(id ID, about Subject) (Kind, Part) {
 			return Widens, Logins // pam_systemd would move a login out of its grant's unit
 		}
 		if about == "sudo" {
-			return Widens, SudoRules // pam_systemd would move a sudo command out of its grant's unit
+			return Widens, SudoRules // pam_systemd would move sudo's command out of the unit that ends with the grant
 		}
-		return OtherWay, "" // each service that loses our line gets a separate finding
+		// Block nothing here. Each PAM service that no longer calls our module gets its own finding, which blocks
+		// access.
+		return OtherWay, ""
 	case PAMEndsBeforeOurs, PAMNotCalled:
 		switch about {
 		case "sshd":
@@ -94,7 +99,9 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Unread, Logins
 	case SudoersRefused:
 		if about == AboutSkippedLine {
-			return Unread, "" // the other sudoers lines are still checked, or else get an Unreadable finding
+			// Earlier findings need not stay in effect, because doctor still checks the rest of sudoers. If that fails
+			// too, there is a separate Unreadable finding.
+			return Unread, ""
 		}
 		return Unread, Sudo + " " + SudoRules
 	case Unreadable:
@@ -112,11 +119,13 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case FilesExhausted, NameServiceHangs, PIDsExhausted, PolicyNotApplied:
 		return Unfit, ""
 	case PolicyPending:
-		return Connection, "" // this clears within seconds of an ordinary revision, so it must not raise an alert
+		// This finding is normal for a few seconds after each policy revision. The Connection kind keeps it from
+		// raising an alert.
+		return Connection, ""
 
 	case UserServices:
 		if about == AboutRoot {
-			return Unfit, "" // root can have systemd start anything anyway
+			return Unfit, "" // block nothing: root can start lasting services without a user manager anyway
 		}
 		return Unfit, OneAccount // processes started through the systemd user manager would outlive the grant
 	case AccountUnusable, AddressStale, AgentBehind, AgentNotEnabled, BlockForgotten, BlockNotLifted, BlockedKeysLost,

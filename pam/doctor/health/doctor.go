@@ -75,7 +75,8 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 	return pollPause
 }
 
-// isKnownToAgent reports whether the agent knows a finding itself, and sooner than doctor.
+// isKnownToAgent reports whether the agent detects a finding by itself. It does so sooner than doctor, so doctor's copy
+// is not needed.
 func isKnownToAgent(f finding.Finding) bool {
 	return f.Kind == finding.Connection ||
 		slices.Contains([]finding.ID{finding.ClockSkew, finding.GrantingStopped, finding.HostRemoved, finding.PolicyExpired}, f.ID)

@@ -82,7 +82,9 @@ func (all *effects) addFailures(found []finding.Finding, part finding.Part, g br
 	}
 }
 
-// addUnrecorded adds g's role to each finding that prevents recording, if the role has recording on but not required.
+// addUnrecorded notes which findings would leave sessions of g's role unrecorded, by adding the role to their
+// Unrecorded lists. That applies only to roles with optional recording; if recording is required, the session is
+// refused instead.
 func (all effects) addUnrecorded(part finding.Part, g broker.Grant) {
 	for i, c := range all {
 		if g.Record == policy.RecordOn && c.SpoilsRecording(recordedParts[part], g.Logins()...) {
@@ -145,7 +147,8 @@ func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
 		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
 }
 
-// recordedParts maps a kind of access to the part that a finding withholds when that access cannot be recorded.
+// recordedParts maps logins and sudo to their counterparts for recorded sessions. A finding that prevents recording
+// names those counterparts in its Withholds field.
 var recordedParts = map[finding.Part]finding.Part{finding.Logins: finding.RecordedLogins, finding.Sudo: finding.RecordedSudo}
 
 // lacksRecording reports whether the agent refuses one kind of access for a grant, because recording is required and

@@ -40,16 +40,18 @@ func (m *Monitor) compareInputs(ctx context.Context) {
 	m.inputs = inputs
 }
 
-// forgetInputs discards the hash of the inputs when a check's findings change. The hash was taken for the old findings,
-// so seeing it again does not show that the new findings are still current.
+// forgetInputs discards the saved result of Checks.Inputs, which forces the checks to run again. It is called when the
+// findings change. Otherwise, if a file was changed and then changed back, the hash would match again and the new
+// findings would stay.
 func (m *Monitor) forgetInputs() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.inputs = ""
 }
 
-// pauseAfter returns how long the result of a check is valid while the fingerprint stays the same. A problem is always
-// checked again after checkPause, because its cause may be a timeout, which no input shows.
+// pauseAfter returns how long to wait before repeating a check, if nothing on the host changes. A check that found a
+// problem is repeated sooner, after checkPause. The cause may have been a timeout, which can go away without any change
+// that we could detect.
 func (m *Monitor) pauseAfter(found []finding.Finding) time.Duration {
 	hasProblem := slices.ContainsFunc(found, func(f finding.Finding) bool { return !f.Accepted })
 	if hasProblem || m.c.Checks.Inputs == nil || !m.c.Agent.IsEnforcing() {

@@ -32,7 +32,8 @@ type Agent interface {
 // Reports receives the reports that go to the audit log.
 type Reports interface {
 	Put(statement.Report)
-	// PrivilegesChanged is called when the findings that root accepts may have changed.
+	// PrivilegesChanged is called when the set of findings that host.yaml accepts may have changed; see
+	// AcceptedPrivileges.
 	PrivilegesChanged()
 }
 
@@ -40,8 +41,8 @@ type Reports interface {
 type Checks struct {
 	// Fingerprint changes with the files that the checks read, and costs next to nothing.
 	Fingerprint func() string
-	// Inputs returns a hash of what Access and Rest depend on, on a host that enforces. It covers much more than
-	// Fingerprint, and costs a fraction of the checks.
+	// Inputs returns a hash of everything that the Access and Rest checks read on an enforcing host. It detects far
+	// more changes than Fingerprint, and is still much cheaper than running the checks.
 	Inputs func(ctx context.Context) (string, error)
 	// Access finds ways to bypass grants on an enforcing host.
 	Access func(ctx context.Context) ([]finding.Finding, error)
@@ -126,9 +127,10 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 	}
 }
 
-// fingerprint extends Checks.Fingerprint so that it also changes with Checks.Inputs, the brokers and this host's
-// addresses. It includes the revision if the policy uses recordings or Unix groups, because such a revision may need
-// more checks without changing any file.
+// fingerprint returns a string that changes whenever the checks should run again. It combines Checks.Fingerprint,
+// changes of Checks.Inputs, the list of brokers and this host's addresses. If the policy uses recordings or Unix
+// groups, it includes the policy revision too, because a revision can then require further checks without changing any
+// file.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()

@@ -12,10 +12,12 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// The host also reports its state to the audit log, because alerts are derived from the log and older brokers have no
-// other source. Reports are rate-limited so that a flapping host cannot fill the log. Bad news is exempt from the
-// limit: the host has stopped enforcing, or has a finding with a new id. So the log may show a fix late, but never a
-// failure.
+// Besides publishing its current state, the host reports changes of that state to the audit log. Alerts are derived
+// from that log, and older brokers learn the state in no other way.
+//
+// Reports are rate-limited, so that a flapping host cannot fill the log. Two kinds of bad news bypass the limit: that
+// the host has stopped enforcing, and a finding with a new ID. So the limit can delay the report of a fix, but not that
+// of a new problem.
 
 const (
 	repeatAfter    = 24 * time.Hour
@@ -28,10 +30,12 @@ const (
 type stateReporter struct {
 	m *Monitor
 
-	mode     statement.Mode // the mode in the last report; "" before the first
-	summary  string         // the names of the findings in the last report
-	sentAt   time.Duration  // boottime of the last report
-	reported []string       // the finding ids in the last rate-limited report and all later reports
+	mode    statement.Mode // the mode in the last report; "" before the first
+	summary string         // the names of the findings in the last report
+	sentAt  time.Duration  // boottime of the last report
+	// The finding IDs that were reported since the rate limit last allowed a report. Any other ID counts as new, and
+	// bypasses the limit.
+	reported []string
 
 	rationed, enforcing ration
 	since               map[finding.ID]time.Duration // boottime since which each of the agent's own findings has lasted
@@ -81,8 +85,9 @@ func (r *stateReporter) report(state assessment) {
 		Mode: state.mode, Version: r.m.c.Version, Items: itemsOf(found)})
 }
 
-// lasting returns the findings that belong in the audit log. It omits connection problems, which are over by the time a
-// report arrives, and those of the agent's own findings that have only just appeared.
+// lasting returns the findings that are worth writing to the audit log. It omits connection problems, because a report
+// can only arrive once they are over. It also omits a finding that the agent detected itself, until that finding has
+// lasted for a while.
 func (r *stateReporter) lasting(state assessment, now time.Duration) []finding.Finding {
 	var found []finding.Finding
 	since := map[finding.ID]time.Duration{}

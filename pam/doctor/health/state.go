@@ -69,7 +69,7 @@ func (m *Monitor) assess() assessment {
 	if now.mode == statement.Observing {
 		s.Findings = ledger.Findings{} // these findings date from when the host was enforcing
 	}
-	// Findings that root accepted are reported with the standing privileges.
+	// Leave out the findings that host.yaml accepts. They are reported separately; see AcceptedPrivileges.
 	now.checked = slices.DeleteFunc(slices.Concat(s.Findings.All, rest), func(f finding.Finding) bool {
 		return f.Accepted
 	})

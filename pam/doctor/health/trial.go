@@ -8,17 +8,17 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// trialPause is the minimum wait before a dry run of enforce, counted from the previous run or from when the host began
-// to observe. A dry run uses about a second of CPU time and holds the lock on /etc, and many hosts enforce right after
-// they enrol.
+// trialPause is the minimum time between two dry runs of enforce, because each uses about a second of CPU time and
+// holds the lock on /etc. The first dry run waits this long too, because many hosts start enforcing right after they
+// enrol, and then need none.
 const trialPause = 10 * time.Second
 
 // trialWatch schedules dry runs of enforce on a host in observe mode. The zero value is for a host that has just
 // entered that mode.
 type trialWatch struct {
 	fingerprint string        // the host's fingerprint just before the last dry run
-	notBefore   time.Duration // boottime before which no trial runs; 0 before the first poll
-	nextTrial   time.Duration // boottime when the next trial is due if nothing changes
+	notBefore   time.Duration // the earliest boottime for the next dry run; 0 before the first poll
+	nextTrial   time.Duration // boottime when the next dry run is due if nothing changes
 }
 
 // poll starts a dry run of enforce when the host has changed, and every few minutes.

@@ -62,9 +62,11 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	return max(pollPause, took)
 }
 
-// scheduleCheck sets the time of the next check. If somebody edits a file during a repair, the edit cannot be told from
-// the repair's own changes, and the repair seems to have failed. So a failed repair is retried at once, but not twice
-// in a row.
+// scheduleCheck sets the time of the next check. unsettled means that the check failed or its findings changed, and
+// unrepaired that a repair did not work.
+//
+// A failed repair is retried at once, but not twice in a row. Somebody may have edited a file during the repair, and
+// the fingerprint cannot tell that edit from the repair's own changes.
 func (w *accessWatch) scheduleCheck(now time.Duration, found []finding.Finding, unsettled, unrepaired bool) {
 	if unsettled {
 		w.m.forgetInputs()
@@ -96,10 +98,12 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 	})
 }
 
-// findAndRepair runs the access checks, repairs what enforce can repair, and returns the remaining findings. Repaired
-// findings are left out, because a new version of this program may simply expect different files. Each repair is tried
-// once. If the host changed during a check that found something, the check is repeated once, because some findings may
-// be stale.
+// findAndRepair runs the access checks, tries once to repair each finding that enforce can repair, and returns the
+// findings that remain. Repaired findings are not returned, because they need not mean tampering: after an upgrade,
+// this program may simply expect different files.
+//
+// If a check finds something while the host's files are changing, its result may be out of date, so it is repeated
+// once.
 func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
 	var tried []finding.Finding
 	for repeated := false; ; {
@@ -155,7 +159,8 @@ func (m *Monitor) logNew(found []finding.Finding) {
 	}
 }
 
-// AcceptedPrivileges returns those findings that root accepts, as standing privileges.
+// AcceptedPrivileges converts the findings that host.yaml accepts into items for the host's report of standing
+// privileges, which lists the access that exists without a grant.
 //
 // Brokers of every release keep a hash of each item, and raise an alert for a new hash. So never change the format
 // here, or the What text of a finding that host.yaml can accept.

@@ -9,14 +9,15 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// Host is what a machine's sshd must enforce.
+// Host holds the expected configuration against which this package checks a machine's sshd.
 type Host struct {
 	configfiles.Plan
 	OtherAccounts []statement.Account // the local accounts that are not grant-only
 }
 
-// ReadConfigs reads the configuration of every sshd. It returns the servers that include our drop-in, which must also
-// be checked with sshd -T.
+// ReadConfigs checks the configuration files of every sshd on the host. Besides its findings, it returns the servers
+// whose configuration includes our drop-in. Pass those to AskServers, which checks their effective settings with sshd
+// -T.
 func (h Host) ReadConfigs(servers sshd.Found) (worth []sshd.Server, found []finding.Finding) {
 	for _, other := range servers.Others {
 		found = append(found, finding.New(finding.SSHDOfAnotherMake, other.Name,

@@ -1,8 +1,9 @@
-// Package sshdcheck finds an sshd that would accept a certificate of our CA without asking the agent.
+// Package sshdcheck checks that no sshd on this host would accept a certificate from our CA without asking the agent.
 //
-// Brokers hold the CA keys, so on such a host only the PAM module keeps them out. The package checks that no other
-// account trusts our CA, and that nothing overrides our settings for grant-only accounts. It only reads, through
-// pam/system/sshd. pam/doctor runs it with all other checks.
+// Brokers hold the CA keys, so with such an sshd only the PAM module would keep a compromised broker from logging in.
+// The package checks that nothing overrides our settings for the accounts that require a grant, and that no other
+// account trusts our CA. It changes nothing, and reads through pam/system/sshd. pam/doctor runs it with all other
+// checks.
 //
 // Read check.go first, then otheraccounts.go and grantonly.go.
 package sshdcheck

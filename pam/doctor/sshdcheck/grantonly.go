@@ -29,8 +29,9 @@ func (h Host) verifyAccounts(ctx context.Context, s sshd.Server, all sshd.Config
 	return finding.Distinct(found)
 }
 
-// accountsToCheck returns the grant-only accounts for which sshd may have different settings. One is enough if our own
-// Match names all of them and no other Match depends on the user.
+// accountsToCheck returns the grant-only accounts whose sshd settings must be queried. Normally all of them have the
+// same settings, so it returns just one. It returns all if our drop-in was changed, or if another Match block depends
+// on the user.
 func (h Host) accountsToCheck(all sshd.Config) []statement.Account {
 	text, err := os.ReadFile(configfiles.SSHDDropIn)
 	if err != nil || string(text) != h.SSHD() || all.MatchesByUser() {
@@ -109,7 +110,9 @@ func (h Host) verifyFirst(config string, all sshd.Config) []finding.Finding {
 		case cares && d.Match != "" && !sshd.SameValue(d.Value, want):
 			what := fmt.Sprintf("%s: %s %s, in Match %s, is read before %s and overrules it",
 				d.Where(), d.Keyword, d.Value, d.Match, configfiles.SSHDDropIn)
-			where := d.File + " Match " + d.Match + " " + d.Keyword // omit the line number, so that host.yaml can accept the finding
+			// Leave out the line number. host.yaml accepts a finding by this text, which must stay the same when lines
+			// move.
+			where := d.File + " Match " + d.Match + " " + d.Keyword
 			found = append(found, finding.NewAbout(aboutKeyword(d.Keyword), finding.SSHDMatchBeforeOurs, where, what,
 				"remove the line from "+d.File+", or move that Match block after "+configfiles.SSHDDropIn))
 		}

@@ -56,7 +56,8 @@ func (h Host) verifyOthers(ctx context.Context, s sshd.Server, others []statemen
 	return found
 }
 
-// asksAgent reports whether sshd accepts a certificate of our CA only if the agent names its principal.
+// asksAgent reports whether an account's sshd settings match our CertificateSettings. If they do, sshd asks the agent
+// before it accepts a certificate from our CA.
 func (h Host) asksAgent(have sshd.Settings) bool {
 	return !slices.ContainsFunc(h.CertificateSettings(), func(want configfiles.Setting) bool {
 		return !sshd.SameValue(have.Get(want.Keyword), want.Value)
@@ -67,7 +68,8 @@ func (h Host) asksAgent(have sshd.Settings) bool {
 func (h Host) hasOurCA(file string) bool {
 	text, err := system.ReadRegular(file)
 	if err != nil {
-		return file == configfiles.CAFile // sshd accepts no key from a file that it cannot read
+		// An unreadable file is harmless, because sshd accepts no keys from it. But our own CA file always counts.
+		return file == configfiles.CAFile
 	}
 	for _, key := range h.CAs {
 		if fields := strings.Fields(string(key)); len(fields) > 1 && strings.Contains(string(text), fields[1]) {

@@ -13,9 +13,9 @@ import (
 // sudo has a rule for them, and systemd ends the session. Everything it needs is in files that root owns.
 
 const (
-	// CustodianKeysFile is the path of Plan.CustodianKeys.
+	// CustodianKeysFile holds the custodians' public keys. Plan.CustodianKeys returns its content.
 	CustodianKeysFile = "/etc/ssh/pim-ssh-breakglass"
-	// BreakglassUnitFile is the path of Plan.BreakglassUnit.
+	// BreakglassUnitFile is the systemd unit for break-glass sessions. Plan.BreakglassUnit returns its content.
 	BreakglassUnitFile = "/etc/systemd/system/pim-breakglass@.service"
 	// BreakglassDir has a file for each break-glass or console session.
 	BreakglassDir = "/var/lib/pim-ssh/entries"
@@ -45,7 +45,9 @@ func (p Plan) CustodianSettings() []Setting {
 	}, publicKeyAlone, []Setting{
 		{"AllowUsers", string(policy.BreakglassAccount)},
 		{"AllowGroups", "*"},
-		{"DenyUsers", "root"}, // replaces the users that are denied outside of Match blocks
+		// Override any global DenyUsers list, which might match the breakglass account. "root" is just a name that does
+		// not match it.
+		{"DenyUsers", "root"},
 		{"DenyGroups", "root"},
 		{"ForceCommand", "none"},
 		{"ChrootDirectory", "none"},
@@ -76,8 +78,8 @@ func (p Plan) custodiansBlock() string {
 	return matchUser(string(policy.BreakglassAccount), p.CustodianSettings())
 }
 
-// CustodianKeys returns the file with the number of keys needed and the custodians' keys. sshd and enter.sh read
-// it.
+// CustodianKeys returns the content of CustodianKeysFile: the custodians' keys in authorized_keys format, and a comment
+// that says how many of them a login needs. sshd and enter.sh read that file.
 func (p Plan) CustodianKeys() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s# needed: %d\n", header, p.Breakglass.Needed)

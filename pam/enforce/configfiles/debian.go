@@ -1,6 +1,7 @@
 package configfiles
 
-// RecorderProgram runs in recorded sessions. On every system pim-principals and the PAM module have this path built in.
+// RecorderProgram is the program that records sessions. Its path is the same on every distribution, because it is
+// compiled into pim-principals and the PAM module.
 const RecorderProgram = "/usr/lib/pim-ssh/pim-record"
 
 // Debian returns the platform of Debian and Ubuntu.
@@ -73,7 +74,8 @@ func Debian() Platform {
 	}
 }
 
-// AptHook, in AptHookFile, makes apt refuse a downgrade to a release that cannot read this host's policy.
+// AptHook is the content of AptHookFile. It makes apt refuse to downgrade pim-ssh to a release that cannot read this
+// host's policy.
 const (
 	AptHookFile = "/etc/apt/apt.conf.d/50pim-ssh"
 	AptHook     = `# Written by pim-hostd enforce.

@@ -19,7 +19,8 @@ type Exempt struct {
 	KeepsSudoers bool // KeepsSudoers keeps the host's own sudo rules in effect for the account. It is used instead of Commands.
 }
 
-// CheckCommands refuses an exemption for no command or for ALL.
+// CheckCommands returns an error if the exemption lists no commands, or lists sudo's wildcard ALL. An exemption with
+// KeepsSudoers needs no commands.
 func (e Exempt) CheckCommands() error {
 	if !e.KeepsSudoers && (len(e.Commands)+len(e.Patterns) == 0 || slices.Contains(e.Commands, policy.All)) {
 		return errors.New("must list exact commands, never ALL, or set keep_sudoers: true")
@@ -38,9 +39,11 @@ func (p Plan) KeepSudoers() []statement.Account {
 	return sortedSet(accounts)
 }
 
-// WithoutRefusedExemptions removes the exemptions that would bypass grants. It returns a finding for each of them, and
-// for each account whose risk host.yaml accepts. One refused exemption does not invalidate the others, because a new
-// policy revision can at any time give a role an account that host.yaml exempts.
+// WithoutRefusedExemptions removes from the plan those exemptions in host.yaml that would let users bypass grants. It
+// returns a finding for each of them, and for each risky exemption that is kept because host.yaml accepts the risk.
+//
+// All other exemptions stay in effect. A new policy revision can make an exemption unsafe at any time, by adding its
+// account to a role, and that must not break the rest.
 func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 	var found []finding.Finding
 	kept := p
@@ -83,7 +86,8 @@ func (p Plan) checkExemptKey(k policy.ExemptKey) []finding.Finding {
 	return nil
 }
 
-// checkExemptAccount returns a finding if users can act as the account. Like sudo, it ignores case.
+// checkExemptAccount returns a finding if exempting the account is unsafe, because it is a user's own account or a role
+// gives access to it. It compares names ignoring case, as sudo does.
 func (p Plan) checkExemptAccount(account statement.Account) []finding.Finding {
 	isSame := func(other statement.Account) bool { return other.Folded() == account.Folded() }
 	risk := ReachableExemption(account)
@@ -108,7 +112,8 @@ func refusedExemption(account statement.Account, why, next string) []finding.Fin
 		"host.yaml: exempt account "+string(account)+" "+why, next)}
 }
 
-// ReachableExemption returns the finding that host.yaml must accept before it can exempt an account that a role gives.
+// ReachableExemption returns the finding for an exempt account that users can also reach through a role. Such an
+// exemption takes effect only if host.yaml accepts this finding.
 func ReachableExemption(account statement.Account) finding.Finding {
 	return finding.New(finding.ExemptionReachable, string(account),
 		"a user with a grant for "+string(account)+" could use its exemption through the account's services or keys",

@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ExemptKeysDir has the files of Plan.ExemptKeyFiles, each named after its account.
+// ExemptKeysDir holds the keys that may log in without a grant, in one authorized_keys file per account.
+// Plan.ExemptKeyFiles returns their contents.
 const ExemptKeysDir = "/etc/ssh/pim-ssh-exempt"
 
 // ExemptKeyFiles returns the authorized_keys of each grant-only account that has exempt keys. Other accounts keep their
@@ -34,7 +35,8 @@ func (p Plan) authorizedKeysFile() string {
 	return ExemptKeysDir + "/%u"
 }
 
-// exemptsAnyCommand reports whether a key without a fixed command opens a grant-only account.
+// exemptsAnyCommand reports whether host.yaml lets some key log in to a grant-only account without a grant, and run any
+// command there.
 func (p Plan) exemptsAnyCommand() bool {
 	return slices.ContainsFunc(p.ExemptKeys, func(k policy.ExemptKey) bool {
 		return k.AnyCommand && slices.Contains(p.GrantOnly, k.Account)

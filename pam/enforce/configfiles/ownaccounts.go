@@ -10,7 +10,8 @@ import (
 
 // pam/module/ownaccounts.c has the same paths.
 const (
-	// OwnKeysDir has the files of Plan.OwnKeyFiles.
+	// OwnKeysDir holds an authorized_keys file for each personal account that accepts only keys from the policy.
+	// Plan.OwnKeyFiles returns their contents.
 	OwnKeysDir = "/etc/ssh/pim-ssh-own-keys"
 	// directoryFile exists in OwnKeysDir if accounts outside /etc/passwd are also limited to listed keys. It lists the
 	// accounts that are exempt from that.
@@ -43,7 +44,7 @@ func ForChain(platform Platform, chain policy.Chain, name statement.HostName, la
 		p.ListedKeys.Keys[account] = nil
 	}
 	for person := range maps.Values(doc.People) {
-		if person.Account != "" { // a user who only has the blocker duty has no account
+		if person.Account != "" { // some users have no account, such as an HR system that only blocks users
 			p.ListedKeys.Keys[person.Account] = person.Keys
 		}
 	}
@@ -70,7 +71,8 @@ func (p Plan) WithMadeAccounts(made []statement.Account) Plan {
 	return p
 }
 
-// ListedKeyAccounts returns the individually named accounts that accept only listed keys, sorted.
+// ListedKeyAccounts returns the sorted personal accounts that accept only SSH keys from the policy (listed_keys_only).
+// It does not include the directory accounts that ListedKeys.Directory covers, whose names are unknown.
 func (p Plan) ListedKeyAccounts() []statement.Account {
 	if p.ListedKeys == nil {
 		return nil
@@ -80,8 +82,8 @@ func (p Plan) ListedKeyAccounts() []statement.Account {
 	})
 }
 
-// ServiceAccounts returns the directory accounts that are not limited to listed keys, because the policy or host.yaml
-// exempts them.
+// ServiceAccounts returns the accounts that the policy or host.yaml exempts. Even if they come from a directory such as
+// LDAP, listed_keys_only does not apply to them.
 func (p Plan) ServiceAccounts() []statement.Account {
 	accounts := slices.Clone(p.ListedKeys.Except)
 	for _, e := range p.Exempt {
@@ -93,8 +95,9 @@ func (p Plan) ServiceAccounts() []statement.Account {
 	return sortedSet(accounts)
 }
 
-// OwnKeyFiles returns the files in OwnKeysDir by name: the authorized_keys of each of ListedKeyAccounts, and
-// directoryFile. The PAM module refuses whatever else sshd accepts for an account that has a file.
+// OwnKeyFiles returns the contents of the files in OwnKeysDir, by file name. There is an authorized_keys file for each
+// account in ListedKeyAccounts, and possibly directoryFile. If an account has a file, the PAM module refuses its other
+// keys and passwords, even if sshd has accepted them.
 func (p Plan) OwnKeyFiles() map[statement.Account]string {
 	files := map[statement.Account]string{}
 	for _, account := range p.ListedKeyAccounts() {
@@ -142,11 +145,12 @@ func (p Plan) CertificateSettings() []Setting {
 	return p.certificateSettings("/proc/pim-ssh-no-principals")
 }
 
-// OpensOwnAccounts reports whether sshd asks the agent about our certificates for every account. It has to be every
-// account, because the policy does not list the accounts of directory users, so no Match block can name them.
+// OpensOwnAccounts reports whether we configure sshd so that grants can log in to users' personal accounts. sshd then
+// asks the agent about our certificates for every account. A narrower Match block is impossible, because the policy
+// does not list the accounts of SSO users.
 //
-// It is false if the administrator has configured certificates. sshd has only one set of CertificateSettings per
-// account, so ours would replace theirs, or mix with them so that the agent is never asked.
+// It is false if the administrator has configured another SSH CA. sshd allows only one set of CertificateSettings per
+// account, so ours would either replace the administrator's, or mix with them so that the agent is never asked.
 func (p Plan) OpensOwnAccounts() bool { return p.OwnLogins && p.OwnCertificates == "" }
 
 // ownAccountsBlocks returns the Match blocks for users' own accounts. They must come after our other blocks, because

@@ -16,7 +16,8 @@ const (
 	EnforcingDir = "/var/lib/pim-ssh/enforcing"
 	// ConsoleRefused is the name in EnforcingDir that makes the module refuse root at the machine's own console.
 	ConsoleRefused = ".console-refused"
-	// keepsSudoers plus an account name is a marker file in EnforcingDir. It lets sudo ask that account for a password.
+	// keepsSudoers, followed by an account name, is the name of a marker file in EnforcingDir. It tells the PAM module
+	// that the account keeps its own sudo rules, so sudo may still ask it for a password.
 	keepsSudoers = ".keeps-sudoers-"
 )
 
@@ -49,8 +50,9 @@ func CallsSystemd(line string) bool {
 		slices.ContainsFunc(fields, func(word string) bool { return path.Base(word) == "pam_systemd.so" })
 }
 
-// NoPasswordLine comes first in sudo's auth phase. While the host enforces, it refuses without prompting, so that
-// pam_faillock counts no failed attempt. It is ignored if the module is missing or too old.
+// NoPasswordLine is the first line of sudo's auth phase, which runs only if no grant's rule has matched. On an
+// enforcing host, it refuses at once instead of prompting for a password, so that pam_faillock does not count a failed
+// attempt. The line has no effect if our module is missing or too old.
 const NoPasswordLine = "auth\t[maxtries=die default=ignore]\tpam_pim.so\n"
 
 // CustodianLine ends a PAM phase successfully for custodians, whose keys sshd has accepted, and ignores everybody else.
@@ -60,6 +62,7 @@ func CustodianLine(phase string) string {
 	return phase + "\t[success=done default=ignore]\tpam_pim.so breakglass\n"
 }
 
-// RunuserLine lets the module give tmux and screen the directory of the account that runuser switches to. runuser has
-// no shared stack, and would pass root's directory on.
+// RunuserLine calls our module from runuser's PAM file, which includes no shared stack. The module then points tmux and
+// screen to the socket directory of the account that runuser switches to. Otherwise that account would inherit root's
+// socket directory.
 const RunuserLine = "-session\toptional\tpam_pim.so\n"

@@ -100,9 +100,9 @@ func WithoutLines(text string, ours ...string) string {
 	return s.String()
 }
 
-// CallsModule reports whether a shared stack calls our module once in each of its account and session phases, at a
-// position that no other line can skip. If the inside argument is true, InsideLine must also come after that call and
-// before each pam_systemd line.
+// CallsModule reports whether a shared PAM file, such as common-session, calls our module correctly. Its account and
+// session phases, where present, must each call the module exactly once, and no earlier line may be able to skip that
+// call. If the inside argument is true, each pam_systemd line must also be preceded by InsideLine.
 func (p PAM) CallsModule(text string, inside bool) bool {
 	s := parsePAMFile(text)
 	for _, phase := range modulePhases {
@@ -132,9 +132,11 @@ func (p PAM) mayPrecedeModule(rules []string, phase string) bool {
 	return !slices.ContainsFunc(rules, func(rule string) bool { return MayEnd(rule, phase) || CallsSystemd(rule) })
 }
 
-// MayEnd reports whether a PAM rule, normalised to single spaces, can skip later lines and still admit the user. Ending
-// the account phase with a failure does not count, because that refuses access. In the session phase it does count,
-// because sshd ignores a failure there, and sudo ignores one of the error codes.
+// MayEnd reports whether a PAM rule can skip the lines after it while the user is still let in, as "sufficient" does.
+// The text must have single spaces.
+//
+// A rule that stops only on failure, such as "requisite", is harmless in the account phase, because the user is then
+// refused. It does count in the session phase, where sshd ignores a failure and sudo ignores one of the error codes.
 func MayEnd(text, phase string) bool {
 	_, control, _ := strings.Cut(text, " ")
 	if values, bracketed := strings.CutPrefix(control, "["); bracketed {
@@ -191,8 +193,9 @@ func (s pamFile) String() string {
 	return text.Join(s, "")
 }
 
-// startOf returns the index at which a phase begins. The file must have that phase. The index is above any comments
-// before the phase's first line, because they may open a block that the system's tool regenerates.
+// startOf returns the index at which to insert a line so that it is first in a phase. The file must have that phase.
+// The index is above any comments that precede the phase. Such a comment may start a block that pam-auth-update
+// regenerates, and our line must stay outside it.
 func (s pamFile) startOf(phase string) int {
 	i := slices.IndexFunc(s, func(line pamLine) bool { return line.phase() == phase || line.includes(phase) })
 	for i > 0 && s[i-1][0] == '#' && !strings.HasPrefix(string(s[i-1]), "#%PAM") {
@@ -212,9 +215,12 @@ var (
 	jumpPattern    = regexp.MustCompile(`=[1-9]\d{0,3}\b`)
 )
 
-// recount adjusts the jumps that skip over a line that is being added (by is +1) or removed (-1) at index at. It cannot
-// count across an include. A jump is left alone if the removed line is the last line that it skips: insert never
-// produces such a jump, so its author meant to skip the line after ours.
+// recount keeps PAM jumps such as [success=2] pointing at the same line when a line is added (by is +1) or removed (by
+// is -1) at the given index. It adjusts the jumps that skip that line, looking back only as far as the previous
+// include.
+//
+// On removal, it leaves a jump alone if our line is the last one that the jump skips. The insert method never produces
+// such a jump, so someone wrote it without counting our line, and meant to skip the line after ours.
 func (s pamFile) recount(at int, phase string, by int) {
 	between := 0
 	for i := at - 1; i >= 0 && !s[i].includes(phase); i-- {

@@ -14,7 +14,7 @@ type Plan struct {
 	Platform  Platform
 	GrantOnly []statement.Account // accounts that a role logs in as or runs commands as here: sorted, unique
 	Logins    []statement.Account // the subset of GrantOnly that a role logs in as
-	SudoFrom  []statement.Account // the subset of GrantOnly from which a role's sudo rules work
+	SudoFrom  []statement.Account // the subset of GrantOnly that roles name in sudo_from, as the account that runs sudo
 	People    []statement.Account // the own accounts of the policy's users: sorted, unique
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
 	AllCAs    []statement.Key     // the CA keys of all revisions: sorted, unique
@@ -44,7 +44,7 @@ type Plan struct {
 	OwnCertificates string
 	OwnAuthMethods  bool // the administrator has set AuthenticationMethods, so we keep it
 
-	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
+	UnknownSudoSettings []string // the entries of SudoSettings() that this host's sudo does not support
 }
 
 // For returns the plan for the host with this name and these operator-signed labels. It does not include the settings
@@ -67,7 +67,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 	}
 
 	for person := range maps.Values(doc.People) {
-		if person.Account != "" { // a user who only has the blocker duty has no account
+		if person.Account != "" { // some users have no account, such as an HR system that only blocks users
 			p.People = append(p.People, person.Account)
 		}
 		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)

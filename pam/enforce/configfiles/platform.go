@@ -38,8 +38,10 @@ type PAM struct {
 	NoninteractiveStack string   // the shared session stack for everything else
 	Generated           []string // patterns for the files in /etc/pam.d that the tool writes
 	Include             string   // the directive that includes a shared stack in all phases; "" if unused
-	SessionStart        []string // the first lines of the shared session stacks, which jump but cannot skip our line
-	CronService         string
+	// SessionStart holds the distribution's standard first lines of the shared session stacks. They may come before our
+	// line, because their jump cannot skip it.
+	SessionStart []string
+	CronService  string
 
 	Tool            string
 	Enable, Disable []string // Tool's arguments, followed by the profile names

@@ -12,11 +12,11 @@ import (
 const (
 	// SSHDConfig is sshd's default configuration file.
 	SSHDConfig = "/etc/ssh/sshd_config"
-	// SSHDDropIn is the path of Plan.SSHD.
+	// SSHDDropIn is our sshd configuration file. Plan.SSHD returns its content.
 	SSHDDropIn = "/etc/ssh/sshd_config.d/00-pim-ssh.conf"
-	// CAFile is the path of Plan.CAKeys.
+	// CAFile holds the brokers' public CA keys. Plan.CAKeys returns its content.
 	CAFile = "/etc/ssh/pim-ssh-ca.pub"
-	// PenaltiesDropIn is the path of Penalties.
+	// PenaltiesDropIn is the sshd configuration file that contains the Penalties text.
 	PenaltiesDropIn = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"
 )
 
@@ -47,11 +47,12 @@ func (p Plan) certificateSettings(principalsFile string) []Setting {
 	}
 }
 
-// GrantOnlySettings returns sshd's settings for grant-only accounts. They accept only our CA's certificates and exempt
-// keys, which the agent then checks.
+// GrantOnlySettings returns sshd's settings for the accounts that require a grant. Those accounts accept only
+// certificates from our CA and keys that host.yaml exempts, and the agent then checks both.
 //
-// A feature that some role here permits is not forbidden. It is left to the host's own setting and to the certificate,
-// and the agent refuses a certificate that permits more than its role.
+// The settings turn off SSH features such as port forwarding, unless some role on this host permits the feature. In
+// that case the host's own setting and each certificate's permissions decide. The agent refuses a certificate that
+// permits more than its role does.
 func (p Plan) GrantOnlySettings() []Setting {
 	all := slices.Concat(p.certificateSettings("none"), []Setting{
 		{"AuthorizedKeysFile", p.authorizedKeysFile()},
@@ -71,8 +72,8 @@ func (p Plan) GrantOnlySettings() []Setting {
 	return slices.DeleteFunc(all, p.leavesToHost)
 }
 
-// leavesToHost reports whether we omit a setting so that the host's own value applies. We loosen PermitRootLogin only
-// if a role logs in as root.
+// leavesToHost reports whether to leave a setting out of GrantOnlySettings, so that the host's own value applies. For
+// example, our PermitRootLogin may be less strict than the host's, so it is set only if a role logs in as root.
 func (p Plan) leavesToHost(s Setting) bool {
 	switch s.Keyword {
 	case "PermitRootLogin":
@@ -119,8 +120,8 @@ func (p Plan) SSHD() string {
 
 func (p Plan) hasMatchBlocks() bool { return len(p.AccountSettings()) > 0 || p.Breakglass != nil }
 
-// AccountSettings returns the settings of all our Match blocks except the break-glass block. If a keyword appears
-// twice, the first value is the stricter.
+// AccountSettings returns the settings of all our Match blocks except the break-glass block. Several blocks may set the
+// same keyword; the strictest value then comes first in the list.
 func (p Plan) AccountSettings() (all []Setting) {
 	if len(p.GrantOnly) > 0 {
 		all = p.GrantOnlySettings()
@@ -139,9 +140,11 @@ func matchUser(patterns string, settings []Setting) string {
 	return block
 }
 
-// CAKeys returns the content of TrustedUserCAKeys. The PAM module reads it too, including the keys that are commented
-// out. Former keys are always commented out. So are the current ones while sshd trusts the file for other accounts too,
-// because that sshd may not use PAM.
+// CAKeys returns the content of CAFile, which sshd reads as TrustedUserCAKeys. Former CA keys are included as comments,
+// so that the PAM module can still recognise and refuse their certificates.
+//
+// If someone has configured sshd to trust this file for other accounts too, the current keys are commented out as well.
+// That sshd may not use PAM, so nothing would check the grant.
 func (p Plan) CAKeys() string {
 	var b strings.Builder
 	trusted := p.CAs

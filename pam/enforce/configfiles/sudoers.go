@@ -12,7 +12,7 @@ const (
 	SudoersFile = "/etc/sudoers"
 	// SudoersRSFile, if it exists, is what sudo-rs reads in place of SudoersFile.
 	SudoersRSFile = "/etc/sudoers-rs"
-	// SudoersDropIn is the path of Plan.Sudoers.
+	// SudoersDropIn is our sudoers file. Plan.Sudoers returns its content.
 	SudoersDropIn = "/etc/sudoers.d/zz-pim-ssh"
 	// GrantRulesDir is where the agent writes a sudoers file for each open grant.
 	GrantRulesDir = "/run/pim-ssh/sudoers.d"
@@ -20,12 +20,13 @@ const (
 	TerminalLogDir = "/run/pim-ssh/iolog"
 )
 
-// Sudoers returns the sudo drop-in. It first denies everything to everybody but uid 0 and KeepSudoers, whatever
-// earlier files allow. Then come the exempt commands and the files of grants. The last matching rule wins in sudoers. It
-// works without the agent.
+// Sudoers returns the content of our sudoers drop-in. In sudoers the last matching rule wins, so the drop-in begins by
+// denying everything that earlier files allow, except to uid 0 and the KeepSudoers accounts. It then allows the exempt
+// commands, and includes the grants' rule files. None of this needs a running agent.
 //
-// Classic sudo and sudo-rs read the rules alike, so a host that changes from one to the other stays closed. Only the
-// settings depend on the sudo. They have lines of their own, because a sudo skips a line that it does not understand.
+// The rules mean the same to classic sudo and to sudo-rs, so switching between the two opens no bypass. Only the
+// Defaults settings differ. They are on separate lines, because sudo skips a whole line if it does not understand part
+// of it.
 func (p Plan) Sudoers() string {
 	var b strings.Builder
 	b.WriteString(header)
@@ -45,8 +46,8 @@ func (p Plan) Sudoers() string {
 	}
 	b.WriteString(IncludeGrantRules)
 
-	// These settings change which password sudo asks for. They exclude the accounts that keep their own rules, because
-	// they would widen those rules.
+	// These settings change whose password sudo asks for. Do not apply them to the accounts that keep their own sudo
+	// rules, where they could weaken those rules, for example by no longer requiring root's password.
 	callers := ":" + strings.Join(denied, ",")
 	b.WriteString(p.defaults(callers, noGrantSettings) + p.defaults(callers, callerSettings))
 	for _, account := range p.GrantOnly {
@@ -83,12 +84,13 @@ func (p Plan) custodiansRule() string {
 var (
 	noGrantSettings = []string{"passwd_tries=1", `passprompt="` + noGrantPrompt + `"`,
 		`authfail_message="` + noGrantFailure + `"`, "!runaspw"}
-	// Without these, sudo -v asks for a password, and PAM is asked about an account other than the caller's. sudo-rs
-	// knows all three, so they apply as soon as a host switches to it. !runaspw is on another line, because sudo-rs
-	// lacks it and would skip this one.
+	// verifypw=any keeps `sudo -v` from asking for a password. The other two make sudo ask PAM about the calling
+	// account, rather than the target account or root. sudo-rs supports all three, so they keep working if a host
+	// switches to it. The related !runaspw is in the list above, because sudo-rs lacks it and would skip this whole
+	// line.
 	callerSettings = []string{"verifypw=any", "!targetpw", "!rootpw"}
-	// With authentication off, sudo calls PAM even if no rule matches. That lets the agent tell a user in a role's
-	// account which account the role's sudo rules work from.
+	// For the accounts that roles name. With !authenticate, sudo asks PAM even if no rule matches. So if a user runs
+	// sudo from the wrong account, the agent can tell them which account to use.
 	roleAccountSettings = []string{"!authenticate"}
 	pamPhaseSettings    = []string{"pam_acct_mgmt", "pam_session", "pam_setcred", "!intercept"}
 	pamServiceSettings  = []string{"pam_service=sudo", "pam_login_service=sudo-i", "pam_askpass_service=sudo"}
@@ -99,8 +101,8 @@ var (
 		"!requiretty", "!noexec"}
 )
 
-// SudoSettings returns every setting that the drop-in can contain. It is safe to omit a setting that the installed sudo
-// does not know, because no other file can set it either.
+// SudoSettings returns every Defaults setting that our sudoers drop-in can contain. The drop-in leaves out those that
+// the installed sudo does not support. That is safe, because no other file can then set them to an unsafe value either.
 func SudoSettings() []string {
 	return slices.Concat(noGrantSettings, callerSettings, roleAccountSettings, pamPhaseSettings, pamServiceSettings,
 		recordingSettings, custodianSudoSettings)
@@ -115,10 +117,10 @@ func (p Plan) defaults(scope string, settings []string) string {
 	return "Defaults" + scope + " " + strings.Join(known, ", ") + "\n"
 }
 
-// The messages that sudo shows if no rule matches. sudo then runs PAM's auth phase (see NoPasswordLine) before it
-// refuses. Grants' rules need no password, so on an enforcing host a user who is prompted has no grant, and no password
-// helps. `sudo -n` does not prompt, and -p overrides the prompt. Both texts are written to /etc, so they must not be
-// reworded.
+// These texts replace sudo's password prompt and its failure message. Grants' rules need no password, so on an
+// enforcing host sudo tries to authenticate only if no rule matches (see NoPasswordLine). The user then lacks a grant,
+// and no password will help. The prompt is not shown with `sudo -n` or `sudo -p`. Both texts are written to /etc, so
+// they must not be reworded.
 const (
 	noGrantPrompt  = "pim-ssh: no grant lets you do this. To ask for one: pim-ssh sudo COMMAND (no password helps: press Enter) "
 	noGrantFailure = "no grant; to ask for one: pim-ssh sudo COMMAND"
