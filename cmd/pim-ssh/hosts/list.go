@@ -328,10 +328,8 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 		c.Term.Result("%-10s %s", f.label, f.value)
 	}
 
-	for _, e := range entered {
-		if e.entered.Host == name {
-			c.Term.Result("%-10s %s: %s", "entered", e.ID(), e.text(c.Clock()))
-		}
+	for _, e := range breakglassOnHosts(entered, []Host{host}) {
+		c.Term.Result("%-10s %s: %s", "entered", e.ID(), e.text(c.Clock()))
 	}
 
 	for i, finding := range host.Findings {
