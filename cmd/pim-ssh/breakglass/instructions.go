@@ -14,6 +14,9 @@ import (
 // The printed instructions are written for someone who has never used pim-ssh, at three in the morning. They say what
 // is needed, what to type, what success looks like and what each error means, quoting ssh's own messages.
 
+// secondSheetTitle must not change, because removeOldSheet recognises existing files by it.
+const secondSheetTitle = "BREAK-GLASS: custodians and servers"
+
 // page returns the sheet to print, and a second one with custodians and hosts when the first has no room for them.
 func (k kit) page() (sheet, *sheet) {
 	page := sheet{title: "BREAK-GLASS: emergency access to a server when nothing else works"}
@@ -39,7 +42,7 @@ func (k kit) page() (sheet, *sheet) {
 
 	page.parts = append(page.parts, sheetPart{"CUSTODIANS AND SERVERS are listed on the other sheet, hosts.txt",
 		[]string{footer}})
-	return page, &sheet{title: "BREAK-GLASS: custodians and servers", parts: lists}
+	return page, &sheet{title: secondSheetTitle, parts: lists}
 }
 
 // quorum returns the phrase that says how many custodians are needed. Do not reword it: custodiansAreIn searches

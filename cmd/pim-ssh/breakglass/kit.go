@@ -87,6 +87,9 @@ func kitCommand(env *cli.Env) *cobra.Command {
 					env.Term.Result("%s", filepath.Join(dir, name))
 				}
 			}
+			if files["hosts.txt"] == "" {
+				removeOldSheet(env, dir)
+			}
 			if len(args) == 0 {
 				if err := remember(env, files); err != nil {
 					return err
@@ -106,6 +109,19 @@ func kitCommand(env *cli.Env) *cobra.Command {
 	cli.OutFlag(cmd, env, &dir, "write the kit to `DIRECTORY`; the same as --dir")
 	cmd.Flags().BoolVar(&check, "check", false, "only check the kit in the directory, and exit with status 1 if it is stale")
 	return cmd
+}
+
+// removeOldSheet removes the second sheet of an earlier kit in dir. It keeps the user's own files of the same names.
+func removeOldSheet(env *cli.Env, dir string) {
+	for _, name := range []string{"hosts.txt", "hosts.html"} {
+		data, _ := readKitFile(dir, name) // usually there is no such file
+		if !strings.Contains(string(data), secondSheetTitle) {
+			continue
+		}
+		if err := os.Remove(filepath.Join(dir, name)); err != nil {
+			env.Term.Warn("the kit still has an outdated sheet: %s", err)
+		}
+	}
 }
 
 // kitJSON is what `breakglass kit -o json` prints.
