@@ -61,3 +61,20 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 			next.Revision, policy.RecordingsShortened)
 	}
 }
+
+// withoutShorterRetention returns a copy of a revision in which shortened retention periods are restored. They raise
+// an alert of their own, so only the revision's other changes decide whether its policy_change alert stays open.
+func (d *Detector) withoutShorterRetention(next policy.Document) *policy.Document {
+	if _, isConfigured := d.doc.Alerts[policy.RecordingsShortened]; isConfigured {
+		return &next // the settings may suppress that alert
+	}
+	if next.Recordings != nil {
+		next.Recordings = new(*next.Recordings)
+		next.Recordings.Keep = max(next.Recordings.Keep, d.Keep)
+	}
+	if next.Archive != nil {
+		next.Archive = new(*next.Archive)
+		next.Archive.Keep = max(next.Archive.Keep, d.doc.KeepEvents())
+	}
+	return &next
+}

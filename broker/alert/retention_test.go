@@ -47,3 +47,41 @@ func TestEveryWayToShortenRetentionRaisesTheSameCriticalAlert(t *testing.T) {
 		}
 	}
 }
+
+func TestAShorterRetentionLeavesOneOpenAlert(t *testing.T) {
+	otherReader := func(doc *policy.Document) {
+		doc.Recordings.Recipients = []policy.Recipient{policy.Recipient("age1" + strings.Repeat("p", 58))}
+	}
+	otherPlace := func(doc *policy.Document) { doc.Archive.At = "/srv/other" }
+	configured := func(rule policy.AlertRule, severity policy.Severity, threshold int) func(*policy.Document) {
+		return func(doc *policy.Document) {
+			keep(90)(doc)
+			setting(rule, severity, threshold)(doc)
+		}
+	}
+	for name, c := range map[string]struct {
+		first                     func(*policy.Document)
+		step                      func(*record)
+		rules, changes, shortened int
+	}{
+		"recordings":            {keep(90), revises(keep(1)), 9, 0, 1},
+		"the audit log":         {keepEvents(90), revises(keepEvents(1)), 9, 0, 1},
+		"after a delay":         {keep(90), func(r *record) { r.Add(r.propose(keep(1))) }, 9, 0, 1},
+		"under rules 8":         {keep(90), revises(keep(1)), 8, 1, 1},
+		"with a steward's key":  {keep(90), revises(keep(1), addsKey("dave")), 9, 1, 1},
+		"with another reader":   {keep(90), revises(keep(1), otherReader), 9, 1, 1},
+		"with another archive":  {keepEvents(90), revises(keepEvents(1), otherPlace), 9, 1, 1},
+		"a longer retention":    {keep(90), revises(keep(91)), 9, 1, 0},
+		"its own alert is off":  {configured(policy.RecordingsShortened, policy.Off, 0), revises(keep(1)), 9, 1, 0},
+		"below the threshold":   {configured(policy.RecordingsShortened, "", 2), revises(keep(1)), 9, 1, 0},
+		"a configured severity": {configured(policy.PolicyChange, policy.Warning, 0), revises(keep(1)), 9, 1, 1},
+	} {
+		r := newRecord(t, c.first).underRules(c.rules)
+		r.revise(nil) // this raises the policy's format version, which is not routine
+		r.acknowledge("frank", r.open(policy.PolicyChange)[0])
+		c.step(r)
+		if open := r.openByRule(); open[policy.PolicyChange] != c.changes || open[policy.RecordingsShortened] != c.shortened {
+			t.Errorf("%s: these are open: %v", name, open)
+		}
+	}
+}

@@ -108,7 +108,7 @@ func (d *Detector) isHarmless(next *policy.Document) bool {
 			return false
 		}
 	}
-	return policy.IsRoutineFromRules9(d.doc, next)
+	return policy.IsRoutineFromRules9(d.doc, d.withoutShorterRetention(*next))
 }
 
 // widensUnapproved reports whether a revision gives a role without approval to more users, for longer or on more hosts.
