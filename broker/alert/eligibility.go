@@ -52,12 +52,28 @@ func (d *Detector) addAnswers(e *event.EligibilityReviewed) {
 	for _, person := range body.People {
 		getOrAdd(d.role(body.Role).People, person).Answer = &answer{e.Index, e.At, e.Person, body.Keep}
 	}
+	d.closeFinishedRound(body.Role)
+}
+
+// closeFinishedRound closes a role's reminder if no user is left to review or remove. A reminder that also names SSO
+// groups or workload identities stays open, because brokers cannot see whether those were reviewed.
+func (d *Detector) closeFinishedRound(name statement.RoleName) {
+	if d.openAlert(subjectOf(policy.EligibilityDue, name)) == nil || d.notReviewed(name) != "" {
+		return
+	}
+	isPending := func(e Eligibility) bool { return e.Outcome == Open || e.Outcome == Remove }
+	if !slices.ContainsFunc(d.Eligibilities(name, d.Now), isPending) {
+		d.resolve(policy.EligibilityDue, name)
+	}
 }
 
 // updateEligibility notes who became eligible, who no longer is, and which roles have a review.
 func (d *Detector) updateEligibility() {
 	maps.DeleteFunc(d.Roles, func(name statement.RoleName, _ *roleUse) bool {
-		_, exists := d.doc.Roles[name]
+		role, exists := d.doc.Roles[name]
+		if role.Review == nil {
+			d.resolve(policy.EligibilityDue, name)
+		}
 		return !exists
 	})
 
@@ -176,6 +192,7 @@ func (d *Detector) announceRounds() {
 			continue
 		}
 
+		d.closeFinishedRound(name)
 		start := d.roundStart(name, d.Now)
 		due := start.Add(review.Within)
 		changed := role.Reminded < start || (role.Reminded < due && d.Now >= due)

@@ -257,3 +257,46 @@ func TestEachRoleKeepsItsNewestEligibilityReminder(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEligibilityReminderClosesWhenNothingIsLeftToDo(t *testing.T) {
+	answer := func(r *record, keep bool, users ...statement.Person) {
+		body := statement.Attestation{Role: "db-admin", People: users, Keep: keep}
+		r.Add(&event.EligibilityReviewed{Person: "bob", Proof: brokertest.Unsigned(body)})
+	}
+	for name, c := range map[string]struct {
+		open int
+		step func(*record)
+	}{
+		"one user is not reviewed": {1, func(r *record) { answer(r, true, "alice") }},
+		"all users are kept":       {0, func(r *record) { answer(r, true, "alice", "erin") }},
+		"users must be removed":    {1, func(r *record) { answer(r, false, "alice", "erin") }},
+		"the user was removed": {0, func(r *record) {
+			answer(r, true, "alice")
+			answer(r, false, "erin")
+			r.revise(changeRole("db-admin", func(role *policy.Role) { role.Eligible = []policy.Name{"alice"} }))
+		}},
+		"the round has ended": {0, func(r *record) { r.Now += 8 * day }},
+		"the review is gone":  {0, revises(changeRole("db-admin", func(role *policy.Role) { role.Review = nil }))},
+		"the role is gone":    {0, revises(func(doc *policy.Document) { delete(doc.Roles, "db-admin") })},
+	} {
+		for rules, want := range map[int]int{8: 1, 9: c.open} {
+			r := newRecord(t, currentVersion).underRules(rules)
+			r.revise(changeRole("db-admin", func(role *policy.Role) {
+				role.Eligible = []policy.Name{"alice", "erin"}
+				role.Review = &policy.EligibilityReview{Every: 30 * day, Within: 7 * day, By: []policy.Name{"approvers"}}
+			}))
+			c.step(r)
+			if open := r.open(policy.EligibilityDue); len(open) != want {
+				t.Errorf("%s: under rules %d, %d are open, want %d", name, rules, len(open), want)
+			}
+		}
+	}
+}
+
+func TestAReminderToReviewAnSSOGroupStaysOpen(t *testing.T) {
+	r := newDirectoryRecord(t).underRules(9)
+	r.Now += 8 * day
+	if open := r.open(policy.EligibilityDue); len(open) != 1 {
+		t.Errorf("%d are open", len(open))
+	}
+}
