@@ -50,6 +50,7 @@ type Detector struct {
 
 	CustodiansSince statement.Time                        `json:",omitzero"`
 	Drilled         map[statement.HostName]statement.Time `json:",omitempty"` // when each host last passed a drill
+	DrillReminded   statement.Time                        `json:",omitzero"`  // see findOverdueDrill
 
 	doc        *policy.Document
 	difference DifferenceFunc

@@ -1,10 +1,12 @@
 package alert
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/feature"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -44,6 +46,22 @@ func (d *Detector) DrillStatus(now statement.Time) (s DrillStatus) {
 	return s
 }
 
+// findOverdueDrill raises one alert for the fleet in each drillInterval while a drill is overdue. The first interval
+// starts with rules version 9. Brokers that were upgraded at different times remember different drills from before
+// then, and all brokers must raise the same alerts.
+func (d *Detector) findOverdueDrill() {
+	if d.Rules < feature.LessAlertNoise || d.doc.Breakglass == nil {
+		return
+	}
+	d.DrillReminded = cmp.Or(d.DrillReminded, d.Now)
+	if d.Now.Sub(d.DrillReminded) >= drillInterval && d.DrillStatus(d.Now).Overdue {
+		d.DrillReminded = d.Now
+		raised := d.occurred(policy.HostFinding, Alert{Next: "to see which hosts to test: pim-ssh doctor"},
+			"a break-glass drill is overdue: too few hosts have passed one in the last 90 days")
+		d.replaceReminder(raised, "drill")
+	}
+}
+
 // countDrill records whether a host passed a drill. The result is kept after the host is gone, because pool hosts are
 // short-lived.
 func (d *Detector) countDrill(name statement.HostName, result statement.Report) {
@@ -54,6 +72,9 @@ func (d *Detector) countDrill(name statement.HostName, result statement.Report) 
 	if len(result.Items) == 0 && result.At.Add(event.MaxSkew) >= d.CustodiansSince {
 		d.Drilled[name] = min(result.At, d.Now)
 	}
+	if d.openAlert(subjectOf(policy.HostFinding, "drill")) != nil && !d.DrillStatus(d.Now).Overdue {
+		d.resolve(policy.HostFinding, "drill")
+	}
 }
 
 // observeCustodians forgets past drills when a revision changes the custodians' keys, which those drills tested.
@@ -61,5 +82,6 @@ func (d *Detector) observeCustodians(next *policy.Document) {
 	if !maps.Equal(d.doc.Custodians(), next.Custodians()) {
 		d.CustodiansSince = d.Now
 		d.Drilled = nil
+		d.resolve(policy.HostFinding, "drill")
 	}
 }

@@ -55,3 +55,38 @@ func TestAnOlderHostsDrillDeadlineRaisesNoAlert(t *testing.T) {
 		r.wantAlerts(t, policy.HostFinding, want)
 	}
 }
+
+func TestAnOverdueDrillRaisesOneAlertForTheFleet(t *testing.T) {
+	removeCustodians := func(r *record) {
+		next := r.deployment.NextPolicy(func(doc *policy.Document) { doc.Breakglass = nil })
+		r.Add(&event.PolicyAdopted{Revision: 3, Proof: r.deployment.SignPolicy(next, "dave")})
+	}
+	for name, c := range map[string]struct {
+		rules, raised, open int
+		step                func(*record)
+	}{
+		"not yet due":        {9, 0, 0, func(*record) {}},
+		"overdue":            {9, 1, 1, func(r *record) { r.Now += 30 * day }},
+		"a quarter later":    {9, 2, 1, func(r *record) { r.Now += 100 * day }},
+		"drilled in time":    {9, 0, 0, func(r *record) { r.passDrill(0, 1, 2); r.Now += 89 * day }},
+		"drilled late":       {9, 1, 0, func(r *record) { r.Now += 2 * day; r.passDrill(0, 1, 2) }},
+		"too few hosts":      {9, 1, 1, func(r *record) { r.Now += 2 * day; r.passDrill(0, 1) }},
+		"without custodians": {9, 1, 0, func(r *record) { r.Now += 2 * day; removeCustodians(r); r.Now += 100 * day }},
+		"under rules 8":      {8, 0, 0, func(r *record) { r.Now += 30 * day }},
+		"after an upgrade":   {8, 0, 0, func(r *record) { r.Add(&event.RulesRaised{Rules: 9}); r.Now += 89 * day }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecord(t, nil).underRules(c.rules)
+			r.revise(func(doc *policy.Document) { doc.Breakglass = r.deployment.Custodians(day) })
+			for n := range 20 {
+				r.ready(weekHost(n))
+			}
+			r.Now += 89 * day
+			c.step(r)
+			r.wantAlerts(t, policy.HostFinding, c.raised)
+			if open := r.open(policy.HostFinding); len(open) != c.open {
+				t.Errorf("%d are open, want %d", len(open), c.open)
+			}
+		})
+	}
+}

@@ -41,6 +41,7 @@ func (d *Detector) Advance(to statement.Time) {
 			d.updateEligibility()
 			d.findUnusedRoles()
 			d.dropOld()
+			d.findOverdueDrill()
 		}
 	}
 }

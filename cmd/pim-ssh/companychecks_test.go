@@ -208,7 +208,8 @@ type openAlert struct {
 func (c *company) checkAlerts() {
 	for _, alert := range decodeLines[openAlert](c, c.as(c.operator).do("alerts --json")) {
 		isAboutExpiry := c.hasExpired && strings.Contains(alert.Text, "policy_expired")
-		if alert.At.After(c.setUpAt) && !isAboutExpiry && !slices.Contains(c.expectedAlerts, alert.Rule) {
+		isAboutDrill := strings.Contains(alert.Text, "drill is overdue") // a drill needs sshd
+		if alert.At.After(c.setUpAt) && !isAboutExpiry && !isAboutDrill && !slices.Contains(c.expectedAlerts, alert.Rule) {
 			c.fail("an alert needs nobody to act: "+alert.Rule, alert.Text)
 		}
 	}
