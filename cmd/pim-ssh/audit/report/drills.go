@@ -137,9 +137,12 @@ func (m *months) separateDrills() {
 			} else {
 				d.Reviewers = appendNew(d.Reviewers, one.ReviewedBy)
 			}
-		case s != nil && s.kind != summary.ByGap:
+		case s == nil || s.kind == summary.ByGap:
+		case m.includes(one.At):
 			m.Sessions++
-			m.unapprovedByDay[m.dayOf(min(max(one.At, m.since), m.end()))]++
+			m.unapprovedByDay[m.dayOf(min(one.At, m.end()))]++
+		default:
+			m.Outside++
 		}
 	}
 

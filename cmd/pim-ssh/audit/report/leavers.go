@@ -20,7 +20,8 @@ type leaver struct {
 	LastUsed statement.Time
 	History  []incident
 
-	blocked    map[string]bool // by key fingerprint or identity provider name
+	blocked    map[string]bool                 // by key fingerprint or identity provider name
+	subjects   map[statement.IssuerName]string // the SSO identities that the user had when they were removed
 	isRemoved  bool
 	isRestored bool     // CutOff is the time of a restore
 	cause      string   // who signed the last block, and why
@@ -43,6 +44,11 @@ func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
 	if block.Subject != "" {
 		what = fmt.Sprintf("subject %s at %s", block.Subject, block.Issuer)
 		owner, _ := m.policy().SubjectOwner(block.Issuer, block.Subject)
+		for _, l := range m.leavers {
+			if l.subjects[block.Issuer] == block.Subject {
+				name = l.Name
+			}
+		}
 		name = cmp.Or(owner, name)
 		id = name
 		if name.FromDirectory() {
@@ -99,6 +105,7 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 		if !isListed(name) {
 			l := m.leaver(name)
 			l.isRemoved = true
+			l.subjects = before.People[name].Subjects
 			l.note(doc, r.At, "removed from the policy"+by)
 		}
 	}
@@ -137,6 +144,14 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 			return false
 		}
 	}
+	for _, role := range doc.Roles {
+		for _, group := range role.AskerNames() {
+			issuer, isSSO := group.Issuer()
+			if isSSO && l.subjects[issuer] != "" && !l.blocked[string(issuer)] { // a removed user may still be in this group
+				return false
+			}
+		}
+	}
 	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
 }
 
@@ -144,6 +159,8 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 // lost the exact time, or the user was removed in the period but may already have been blocked before it.
 func (l *leaver) When() string {
 	switch {
+	case l.CutOff == 0 && l.isRemoved:
+		return "not known: may still qualify through an SSO group, unless blocked earlier"
 	case l.CutOff == 0:
 		return "no"
 	case l.isRestored, len(l.blocked) == 0 && l.LastUsed == 0:

@@ -31,6 +31,7 @@ type months struct {
 	Summed      int // how many of the sudo runs in Ran were logged without commands, because they exceeded a daily budget
 	Emergencies int
 	Sessions    int // break-glass and console sessions, excluding drills
+	Outside     int // sessions that were logged in the period, but that their hosts date outside it
 	Blocks      int
 	Adoptions   int // policy revisions adopted
 	Unchecked   int // how many checks for changes left behind were incomplete

@@ -292,3 +292,33 @@ func TestRootWithoutApprovalIsNamedWithItsStart(t *testing.T) {
 	_, page := pageOf(t, d, log)
 	wantText(t, page, "Full root without approval: alice.", "From Dec 1, 01:00: Gives full root")
 }
+
+func TestASessionOfAnotherMonthIsListedButNotCounted(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(statement.TimeOf(december))
+	log.Report("db1", statement.Report{What: statement.HostEntered, At: log.Now - hour, Service: "login", Session: "e-1"})
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `id="sessions">0<`, "dated outside it: 1.", "console session e-1@db1", "Still to be reviewed: 1.")
+}
+
+func TestARemovedUserMayStillBeInAnEligibleSSOGroup(t *testing.T) {
+	for eligible, want := range map[policy.Name]string{"corp:dba": "<td>zoe <td>not known", "bob": `id="cut-off">1<`} {
+		d := brokertest.New(t, func(doc *policy.Document) {
+			addUsers("zoe")(doc)
+			brokertest.NewProvider(t, "corp").AddTo(doc)
+			role := doc.Roles["db-admin"]
+			role.Eligible = []policy.Name{"alice", eligible}
+			doc.Roles["db-admin"] = role
+		})
+		log := d.NewLog(statement.TimeOf(december))
+		revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
+		_, page := pageOf(t, d, log)
+		wantText(t, page, want)
+
+		block := statement.SubjectBlock{Of: "zoe@corp", Issuer: "corp", Subject: "id-zoe"}
+		log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(block)})
+		_, page = pageOf(t, d, log)
+		wantText(t, page, "1</b> user cut off: zoe (Dec 1, 00:00).")
+	}
+}
