@@ -179,6 +179,7 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 	first := s.fillTo(260, long)
 	s.want(s.dave, 0, "audit archive --before 2026-01", "no events are old enough")
 	s.follow("Turn it on")
+	s.want(s.dave, 0, "audit archive --drop --before 2026-01", "from 0 onwards, which are too recent to drop")
 	before := s.answers("audit grants -o json", "audit export --until "+first, "audit show "+old)
 	s.follow("Let brokers drop events")
 	s.awaitDropped(256)

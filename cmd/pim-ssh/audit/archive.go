@@ -148,7 +148,7 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 			return err
 		}
 	}
-	return r.print()
+	return r.print(drop)
 }
 
 // open opens the archive and the brokers' audit logs. It reads the archive first, so that the archive cannot be newer
@@ -276,7 +276,7 @@ func (r *archiveRun) newPlaceHint() string {
 		"manifests up to %s, their folders in span/, and the files listed in each folder's SHA256SUMS", archive.ManifestName(number))
 }
 
-func (r *archiveRun) print() error {
+func (r *archiveRun) print(drop bool) error {
 	newest := r.archive.Newest()
 	r.result.Events = newest.Size
 	r.result.Until = newest.Until
@@ -297,7 +297,9 @@ func (r *archiveRun) print() error {
 	if r.result.Dropped > 0 {
 		r.Term.Info("brokers may now drop the first %d events; pim-ssh cluster status shows each broker's progress", r.result.Dropped)
 	}
-	if r.result.Dropped < newest.Size {
+	if drop && r.result.Dropped < newest.Size {
+		r.Term.Info("brokers keep the events from %d onwards, which are too recent to drop", r.result.Dropped)
+	} else if r.result.Dropped < newest.Size {
 		r.Term.Info("brokers keep the events from %d onwards until you run: pim-ssh audit archive --drop", r.result.Dropped)
 	}
 	return nil
