@@ -57,11 +57,17 @@ func (s *Selection) findGaps(members *membership) (Gaps, error) {
 		}
 	}
 
-	uncovered, errCovered := s.checkCovered()
-	restores, errRestores := s.Restores()
+	ofLog, errLog := s.LogGaps()
 	hosts, errHosts := s.checkHosts(members)
-	found := Gaps{Reasons: slices.Concat(uncovered, restores, hosts, s.missing.found), logged: s.missing.grants}
-	return found, cmp.Or(errCovered, errRestores, errHosts)
+	found := Gaps{Reasons: slices.Concat(ofLog, hosts, s.missing.found), logged: s.missing.grants}
+	return found, cmp.Or(errLog, errHosts)
+}
+
+// LogGaps returns the period's gaps that affect the whole log. It does not check the hosts' reports.
+func (s *Selection) LogGaps() ([]verdict.Reason, error) {
+	uncovered, errCovered := s.checkCovered()
+	restores, err := s.restores()
+	return append(uncovered, restores...), cmp.Or(errCovered, err)
 }
 
 // checkCovered returns a reason if the log cannot cover the period. That is so if the period is in the future, or if
@@ -91,10 +97,10 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 		s.log.Name, last.Head().At), nil
 }
 
-// Restores returns a gap for each restore from backup that affects the period. The gap runs from the end of the backup
+// restores returns a gap for each restore from backup that affects the period. The gap runs from the end of the backup
 // to the restore. Every restore counts, because nothing would reveal a lost request, block or unused grant. Only lost
 // host reports can be detected.
-func (s *Selection) Restores() (found []verdict.Reason, _ error) {
+func (s *Selection) restores() (found []verdict.Reason, _ error) {
 	first, err := s.firstAt(s.Since, 0)
 	if err != nil {
 		return nil, err
@@ -102,11 +108,25 @@ func (s *Selection) Restores() (found []verdict.Reason, _ error) {
 	restores, err := s.restoresFrom(first)
 	for _, restore := range restores {
 		if from := s.lastKeptBy(restore); s.Overlaps(from, restore.At) {
-			found = append(found, verdict.Reason{State: verdict.Incomplete, Code: Restored, From: from, Until: restore.At,
-				Text: "the brokers were restored from a backup, so events may be missing"})
+			found = append(found, restoreGap(from, restore.At))
 		}
 	}
 	return found, err
+}
+
+func restoreGap(from, until statement.Time) verdict.Reason {
+	return verdict.Reason{State: verdict.Incomplete, Code: Restored, From: from, Until: until,
+		Text: "the brokers were restored from a backup, so events may be missing"}
+}
+
+// mayHaveLost reports whether a restore may have lost a grant that was used at all the given times. A host that has not
+// heard of the restore accepts such a grant until its window ends. If only an unreadable archive could tell, the answer
+// is yes.
+func (s *Selection) mayHaveLost(used []statement.Time) (bool, error) {
+	since := slices.Max(used).Add(-policy.MaxWindow - hostverify.Slack)
+	until := slices.Min(used).Add(hostverify.Slack)
+	restores, err := s.ask(summary.Question{Since: since, Until: until}).restores()
+	return len(restores) > 0 || err != nil, s.logs.tolerateArchive(err)
 }
 
 // Covered returns the query with its period reduced to the part that the answer covers. A period that is not over yet

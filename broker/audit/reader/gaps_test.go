@@ -160,3 +160,30 @@ func TestAGapAfterAnUrgentReportBeginsBeforeIt(t *testing.T) {
 		t.Errorf("the gap begins at %s, after the period that it makes incomplete", from)
 	}
 }
+
+func TestARestoreExplainsOnlyTheUsesThatALostGrantAllows(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	h.pass(1)
+	backup := h.Now
+	h.Now += 2 * hour
+	h.Add(&event.EpochBegun{Epoch: 1, Rules: event.Rules, Person: "dave"})
+	lastUse := h.Now.Add(policy.MaxWindow)
+	h.pass(9)
+
+	for name, c := range map[string]struct {
+		used []statement.Time
+		want bool
+	}{
+		"before the backup":        {[]statement.Time{backup - hour}, false},
+		"in the lost time":         {[]statement.Time{backup + hour}, true},
+		"after the restore":        {[]statement.Time{lastUse}, true},
+		"after the longest window": {[]statement.Time{lastUse + hour}, false},
+		"once too early":           {[]statement.Time{backup - hour, backup + hour}, false},
+		"once too late":            {[]statement.Time{backup + hour, lastUse + hour}, false},
+	} {
+		s := h.selection(t, Selection{Question: summary.Question{Since: c.used[0]}}, h.serveAll(t, h.Events))
+		if got, err := s.mayHaveLost(c.used); err != nil || got != c.want {
+			t.Errorf("%s: got %t and error %v, want %t", name, got, err, c.want)
+		}
+	}
+}

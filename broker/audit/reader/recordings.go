@@ -77,7 +77,8 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 	if err != nil {
 		return 0, verdict.Verdict{}, err
 	}
-	skipped, unlogged, err := s.each(ctx, accesses, gaps, take)
+	listed := s.listedGrants(ctx)
+	skipped, unlogged, err := s.each(ctx, accesses, listed, gaps, take)
 	if err != nil {
 		return 0, verdict.Verdict{}, err
 	}
@@ -91,10 +92,13 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 		reasons = append(reasons, verdicts[a].Reasons...)
 	}
 
-	// A recording of an unknown grant is a forgery, unless the audit log is known to have lost grants.
+	// A recording of an unknown grant is a forgery, unless the audit log may have lost that grant.
 	for _, id := range unlogged {
-		explains := func(gap verdict.Reason) bool { return gap.Code == Restored || string(gap.Grant) == id }
-		if slices.ContainsFunc(gaps.Reasons, explains) {
+		isLost, err := s.auditLog.mayHaveLost(listed[id])
+		if err != nil {
+			return 0, verdict.Verdict{}, err
+		}
+		if isLost || slices.ContainsFunc(gaps.Reasons, func(gap verdict.Reason) bool { return string(gap.Grant) == id }) {
 			reasons = append(reasons, verdict.Reason{State: verdict.Incomplete, Code: GrantMissing,
 				Text: "a broker lists recordings of " + id + ", which cannot be read because the audit log has no such grant"})
 		} else if err := take(verify.Open(verify.Input{ID: id, Chain: s.shared.Chain})); err != nil {
@@ -108,7 +112,7 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 
 // each calls take as described for Each. It returns the skipped accesses, and the IDs of the grants that have
 // recordings but are not in the audit log.
-func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps Gaps,
+func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, listed map[string][]statement.Time, gaps Gaps,
 	take func(*verify.Access) error) (skipped []*summary.Access, unlogged []string, err error) {
 	isAsked := map[string]bool{}
 	for _, a := range accesses {
@@ -127,9 +131,8 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 		return take(opened)
 	}
 
-	listed := s.listedGrants(ctx)
 	for _, a := range accesses {
-		isListed := listed[a.ID]
+		_, isListed := listed[a.ID]
 		delete(listed, a.ID)
 		if s.auditLog.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
 			skipped = append(skipped, a)

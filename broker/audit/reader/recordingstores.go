@@ -38,12 +38,12 @@ type recordingKey struct {
 	id   statement.RecordingID
 }
 
-// listedGrants returns the IDs of the grants for which any broker has a recording from the period. It asks all brokers,
+// listedGrants returns, by grant ID, the start times of the period's recordings on any broker. It asks all brokers,
 // so that a single broker cannot hide a grant. It ignores the query's user and role, because brokers do not list those
 // with a recording. It skips the newest recordings, whose grants may not be in the log yet.
-func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
+func (s *Recordings) listedGrants(ctx context.Context) map[string][]statement.Time {
 	q := s.auditLog.Question
-	grants := map[string]bool{}
+	grants := map[string][]statement.Time{}
 	if q.ID != "" {
 		return grants
 	}
@@ -57,7 +57,7 @@ func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 			if seen > maxListed {
 				return errEnough
 			}
-			grants[string(r.Grant)] = true
+			grants[string(r.Grant)] = append(grants[string(r.Grant)], r.Began)
 			return nil
 		})
 		if !errors.Is(err, errEnough) {

@@ -69,6 +69,8 @@ type History struct {
 	From    uint64          // the index of the first event that was read
 	Err     error           // why the log failed verification; nil if it did not
 	Verdict verdict.Verdict // the verdict on the log itself
+
+	restores []event.Header
 }
 
 // Row is one row of a History. The rows of a batch share their event.
@@ -86,14 +88,14 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 		return History{}, err
 	}
 
-	h := History{ID: id, From: log.from, Err: log.err, Verdict: l.Verdict()}
+	h := History{ID: id, From: log.from, Err: log.err, Verdict: l.Verdict(), restores: log.restores}
 	if log.err != nil {
 		h.Verdict = failure("", log.err).And(h.Verdict)
 	}
 
 	var stem broker.Stem
 	if !summary.IsBreakglass(id) {
-		if stem, err = stemOf(log.events, id); err != nil {
+		if stem, err = log.stemOf(id); err != nil {
 			return h, err
 		}
 		h.ID = string(stem.Request())
@@ -115,7 +117,7 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 		if !strings.Contains(id, "@") {
 			hint = "pim-ssh audit show " + id + "@HOST"
 		}
-		return h, broker.Refusef(broker.Missing, hint, "no such break-glass or console session in the audit log: %s", id)
+		return h, log.notFound(hint, "break-glass or console session", id)
 	}
 	return h, nil
 }
@@ -123,9 +125,19 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 // eventLog holds a log's events about the requests or sessions that match an id.
 type eventLog struct {
 	events   []loggedEvent
+	restores []event.Header
 	from     uint64 // the index of the first event that was read
 	failedAt uint64
 	err      error // why the log failed verification
+}
+
+// notFound returns the error for an unknown id. It names the latest restore, which may be the cause.
+func (l *eventLog) notFound(hint, what, id string) error {
+	cause := ""
+	if n := len(l.restores); n > 0 {
+		cause = "; " + restoreGap(0, l.restores[n-1].At).String()
+	}
+	return broker.Refusef(broker.Missing, hint, "no such %s in the audit log: %s%s", what, id, cause)
 }
 
 type loggedEvent struct {
@@ -169,6 +181,9 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 
 	log.failedAt, log.err = l.replay(r, from, func(e verifylog.Event) {
 		isEmpty = false
+		if begun, isRestore := e.Event.(*event.EpochBegun); isRestore {
+			log.restores = append(log.restores, begun.Header)
+		}
 		log.addIfAbout(id, f, e)
 	})
 	if isEmpty || (log.err != nil && !errors.Is(log.err, ErrFailed)) {
@@ -217,9 +232,9 @@ func refusedStem(e event.Event) broker.Stem {
 }
 
 // stemOf finds the one request whose id begins with what was typed.
-func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
+func (l *eventLog) stemOf(id string) (broker.Stem, error) {
 	var found []broker.Stem
-	for _, logged := range events {
+	for _, logged := range l.events {
 		e := logged.Event
 		stem := summary.Of(e.Event).Request.Stem()
 		if refused, is := e.Event.(*event.StatementRefused); is && refused.Statement == statement.KindRequest {
@@ -232,7 +247,7 @@ func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 
 	switch len(found) {
 	case 0:
-		return "", broker.Refusef(broker.Missing, "pim-ssh audit list", "no such request in the audit log: %s", id)
+		return "", l.notFound("pim-ssh audit list", "request", id)
 	case 1:
 		return found[0], nil
 	}
@@ -260,7 +275,7 @@ func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error
 	case broker.KindOf(err) != broker.Missing:
 		return answer.Verdict, err
 	default:
-		return l.Verdict().And(checkUnused(h)), nil
+		return l.Verdict().And(checkUnused(h)).And(checkRestores(h)), nil
 	}
 	return l.Verdict(), nil
 }
@@ -272,6 +287,19 @@ func checkUnused(h History) verdict.Verdict {
 		if r := row.Report(); r.Grant != "" && isActivity(r) {
 			return verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: GrantMissing, Grant: broker.GrantID(r.Grant), Host: r.Host, From: r.At,
 				Text: fmt.Sprintf("%s reports a session under %s at %s, but the audit log has no such grant", r.Host, r.Grant, r.At)})
+		}
+	}
+	return verdict.Of()
+}
+
+// checkRestores returns an incomplete verdict if a restore may have lost the grant of a request. That is so if the
+// request was pending in the backup, or if only hosts still report it.
+func checkRestores(h History) verdict.Verdict {
+	first := h.Rows[0]
+	last := h.Rows[len(h.Rows)-1]
+	for _, restore := range slices.Backward(h.restores) {
+		if restore.Index < last.Index && (restore.Index > first.Index || first.Kind == "HostReported") {
+			return verdict.Of(restoreGap(0, restore.At))
 		}
 	}
 	return verdict.Of()

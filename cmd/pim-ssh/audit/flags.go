@@ -90,11 +90,14 @@ func TellPeriod(env *cli.Env, q summary.Question) {
 }
 
 // tellCoverage prints the period that a list of events covers, since such a list has no verdict. It also warns about
-// each restore from backup, because a filter may have hidden the restore's event.
+// gaps in the whole log, such as a restore from backup, whose event a filter may have hidden.
 func tellCoverage(env *cli.Env, s *reader.Selection) {
 	TellPeriod(env, s.Covered())
-	restores, _ := s.Restores() // listing the events made the same lookup and reported any error
-	for _, gap := range restores {
+	gaps, err := s.LogGaps()
+	if err != nil {
+		env.Term.Warn("cannot tell whether events are missing: %s", err)
+	}
+	for _, gap := range gaps {
 		env.Term.Warn("%s; to check the hosts too, run: pim-ssh audit grants", gap)
 	}
 }
