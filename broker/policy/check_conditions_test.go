@@ -18,7 +18,7 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		change func(*Document)
 		want   string
 	}{
-		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "reads only signed policy formats 2 to 7"},
+		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "reads only signed policy formats 2 to "},
 		"version 2 with fields of later versions": {func(d *Document) { d.V = 2 }, "requires signed policy format"},
 		"a part of nobody": {changingRole("root", func(r *Role) { r.And = []Part{{1, nil}} }),
 			"from covers only 0 users"},

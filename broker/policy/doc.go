@@ -21,14 +21,21 @@
 // # Adding a field to a role
 //
 //  1. role.go: add it to Role, with omitzero or omitempty, and give it a row in roleFields: the version that adds it,
-//     its check, and how to sort it. If Version is released, raise it first, with event.Rules (see RulesFor).
+//     its check, and how to sort it. If Version is released, first add a format version as described below.
 //  2. admin.go: if it is about hosts, refuse it in checkAdminRole. If not, allow it in
 //     TestAnAdminRoleRefusesEveryFieldAboutHosts.
 //  3. policyfile/rolefields.go: give it a row, from which it is read, written, diffed and explained.
 //  4. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/fsm. A new refusal needs a
-//     code in broker/refusal/codes.go.
+//     code in broker/refusal/codes.go, which "go test ./broker/refusal -update" then freezes.
 //  5. Add it to the model in broker/brokertest/model, or say in its fields_test.go why the model ignores it.
 //  6. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml. Then run
 //     "go test ./broker/policy/policyfile -update", which rewrites every_field.json.
-//  7. Describe it in policy.yaml(5), and a new version in upgrading.md.
+//  7. Describe it in policy.yaml(5).
+//
+// # Adding a format version
+//
+//  1. Raise Version. RulesFor must return an unreleased rules version for it, so raise event.Rules if that is released.
+//  2. Name the first release that reads it in firstRelease (cmd/pim-ssh/policy), in packaging/check-downgrade.sh, and in
+//     both tables of upgrading.md.
+//  3. Set one of its fields in TestTheTrialAcceptsTheNewestPolicyVersion (cmd/pim-brokerd).
 package policy

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/testcache"
 	"pim-ssh/packaging/wait"
@@ -100,6 +101,8 @@ func runScripts(t *testing.T, files []string) {
 			env.Defer(s.stop)
 			here, err := os.Getwd()
 			env.Setenv("MANUAL", filepath.Join(here, "../../packaging/doc"))
+			env.Setenv("RULES", strconv.Itoa(event.Rules))
+			env.Setenv("NEXT_RULES", strconv.Itoa(event.Rules+1))
 			env.Setenv("TESTDATA", filepath.Join(here, "testdata"))
 			return err
 		},

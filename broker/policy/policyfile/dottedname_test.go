@@ -9,9 +9,8 @@ import (
 // Older hosts cannot read a name with a dot, so only a policy that has one may use version 6, and it must.
 func TestOnlyADottedNameRaisesTheVersionTo6(t *testing.T) {
 	plain := string(content(t, "testdata/good/every_field.yaml"))
-	plain = regexp.MustCompile(`(?m)^  operator:\n(    .*\n)+`).ReplaceAllString(plain, "") // an admin role needs version 6 too
-	plain = strings.Replace(plain, "    expect_changes: true\n", "", 1)
 	before, err := Read("policy.yaml", []byte(plain))
+	clear(before.Roles) // some of their fields need a later version
 	if err != nil || before.MinVersion() != 5 {
 		t.Fatalf("version %d: %v", before.MinVersion(), err)
 	}
@@ -26,6 +25,7 @@ func TestOnlyADottedNameRaisesTheVersionTo6(t *testing.T) {
 	for _, name := range names {
 		doc, err := Read("policy.yaml", regexp.MustCompile(`([ \["])`+name+`([:,\]}"\n])`).ReplaceAll([]byte(plain),
 			[]byte("${1}"+name+".smith$2")))
+		clear(doc.Roles)
 		if err != nil || doc.MinVersion() != 6 {
 			t.Fatalf("%s: version %d: %v", name, doc.MinVersion(), err)
 		}
