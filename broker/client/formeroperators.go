@@ -164,8 +164,8 @@ func domainOf(name string) string {
 // Pins takes the keys of former operators, and returns the hashes ("pins") of the host enrolments and removals that
 // each key has signed, according to the brokers. Stewards put the pins in the policy to keep those messages valid.
 //
-// It fails if this client distrusts one of the hosts, because neither choice is safe. With a pin, every client would
-// trust that host. Without one, every client would drop it.
+// It fails if this client distrusts one of the messages, because neither choice is safe. With a pin, every client
+// would trust that message. Without one, every client would drop it.
 func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
 	found, err := c.FindHosts(ctx, api.HostFilter{})
 	if err != nil {
@@ -196,10 +196,18 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 		pins[key] = append(pins[key], policy.PinOf(host.proof))
 	}
 
+	store := c.openHosts()
+	defer store.Close()
 	for _, proof := range shown.Removed {
-		if w, err := signedRemoval(c.chain, proof); err == nil && pins[w.signer.Key] != nil {
-			pins[w.signer.Key] = append(pins[w.signer.Key], policy.PinOf(proof))
+		w, err := signedRemoval(c.chain, proof)
+		if err != nil || pins[w.signer.Key] == nil {
+			continue
 		}
+		if removal := removalIn(proof); hoststore.Removals.Get(store, removal.Identity) == nil {
+			return nil, broker.Refusef(broker.Conflict, hoststore.ResetHint,
+				"the brokers list a removal of %s that this computer does not trust", removal.Name)
+		}
+		pins[w.signer.Key] = append(pins[w.signer.Key], policy.PinOf(proof))
 	}
 
 	for key := range pins {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"crypto/ed25519"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -139,5 +141,31 @@ func TestThreatPinnedHostsOfAFormerOperator(t *testing.T) {
 			t.Errorf("%s: %s", what, said)
 		}
 		o.wantRealHosts(what, u)
+	}
+}
+
+func TestARejectedRemovalIsNotPinned(t *testing.T) {
+	o := startFormerOperator(t)
+	o.leave()
+	steward := o.user("dave")
+	o.show(steward, o.enrolments...)
+	o.removed = o.forgeRemoval()
+	source, _, _ := steward.run("policy", "show")
+	path := filepath.Join(steward.dir, "policy.yaml")
+	o.must(os.WriteFile(path, []byte(source), 0o600))
+	sign := []string{"policy", "sign", path, "--pin-hosts", "--allow-unreadable", "--yes", "--out", path + ".chain"}
+
+	_, said, code := steward.run(sign...)
+	if code == 0 || !strings.Contains(said, "a removal of db1 that this computer does not trust") {
+		t.Errorf("exit %d\n%s", code, said)
+	}
+
+	// The hint is the way out if the removal is genuine.
+	if _, said, code := steward.run("host", "list", "--reset"); code != 0 {
+		t.Fatalf("reset: exit %d\n%s", code, said)
+	}
+	o.hosts = o.enrolments[1:]
+	if _, said, code := steward.run(sign...); code != 0 || !strings.Contains(said, "only the 2 listed") {
+		t.Errorf("after the reset: exit %d\n%s", code, said)
 	}
 }
