@@ -95,6 +95,8 @@ func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
 		for _, value := range values {
 			switch {
 			case flag.Name == "why":
+			case flag.NoOptDefVal != "" && value != flag.NoOptDefVal:
+				words = append(words, "--"+flag.Name+"="+value)
 			case flag.NoOptDefVal != "":
 				words = append(words, "--"+flag.Name)
 			case value != "":
