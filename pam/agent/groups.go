@@ -10,6 +10,7 @@ import (
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/system"
 )
 
 // loginDelay is the time allowed between the PAM module's check of a login and the moment when the login reads its
@@ -77,6 +78,15 @@ func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) er
 		return nil
 	}); err != nil {
 		return fmt.Errorf("interrupted the lookup of its groups to end another grant: %w", err)
+	}
+
+	w.nextLookupAt = 0
+	if errors.Is(refused, system.ErrNameServiceHangs) {
+		w.nextLookupAt = a.clock.Boot() + longPause
+		refused = fmt.Errorf("%w; the host keeps trying, so log in again later if you lack a group", refused)
+		if w.open != nil && sameRules(w.open.grant, g) {
+			m = w.membership // a slow lookup is no reason to kill the sessions that have these groups
+		}
 	}
 
 	if gone := w.membership.Without(m); len(gone.Groups) > 0 {

@@ -245,6 +245,10 @@ func (a *Agent) isUpToDate(s ledger.Snapshot, w *window, g broker.Grant) bool {
 	if w.open == nil || !sameRules(w.open.grant, g) || a.userdbFilesRemoved(w) {
 		return false
 	}
+	isLookupDue := w.nextLookupAt != 0 && s.Boot >= w.nextLookupAt && s.MayOpen(g) == nil
+	if isLookupDue || !slices.Equal(w.open.membership.Groups, w.membership.Groups) {
+		return false
+	}
 	sessionsEnd, _ := a.sessionsEnd(s, g, w.open.end)
 	return sessionsEnd.Wall == w.timersFor
 }

@@ -56,6 +56,7 @@ type window struct {
 	refusedGroups           string // why some of the grant's groups cannot be given, as last logged
 	// The remaining fields are times on the boottime clock.
 	nextOpenAt, nextEndAt, nextJoinAt time.Duration // the earliest retry after a failure
+	nextLookupAt                      time.Duration // when to repeat a lookup of the groups that timed out, or 0
 	// Until lateLoginsUntil, the agent looks for logins that raced with adding the groups; see KillOutsideUnits.
 	lateLoginsUntil time.Duration
 	claimSeenAt     time.Duration // when the loop first waited for the holder's account to be checked

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -67,9 +69,22 @@ type Memberships struct {
 	IsShared func(account statement.Account) bool // whether a role on this host names the account, so that users share it
 }
 
+// query runs a tool that asks the name service. It returns system.ErrNameServiceHangs if the tool takes too long.
+func query(ctx context.Context, tool string, args ...string) ([]byte, error) {
+	begun := time.Now()
+	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, tool, args...)
+	if err != nil && time.Since(begun) >= system.AgentTimeout {
+		return nil, system.ErrNameServiceHangs
+	}
+	return out, err
+}
+
 // gid finds a group by its name.
 func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, error) {
-	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, n.Getent, "group", string(group))
+	out, err := query(ctx, n.Getent, "group", string(group))
+	if errors.Is(err, system.ErrNameServiceHangs) {
+		return 0, fmt.Errorf("cannot look up the group %s: %w", group, err)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("no such group on this host: %s; run groupadd --system %s, or remove it from the role", group,
 			group)
@@ -85,7 +100,7 @@ func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, e
 
 // groupsOf returns the groups that a new session of an account would have.
 func (n NameService) groupsOf(ctx context.Context, account statement.Account) ([]uint32, error) {
-	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, n.ID, "-G", "--", string(account))
+	out, err := query(ctx, n.ID, "-G", "--", string(account))
 	if err != nil {
 		return nil, err
 	}
@@ -136,6 +151,9 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 	}
 
 	uid, err := r.Lookup(g.Account)
+	if errors.Is(err, system.ErrNameServiceHangs) {
+		return Membership{}, err
+	}
 	if err != nil {
 		return Membership{}, fmt.Errorf("the user %s has no account %s on this host (%w); run: useradd -m %[2]s", g.Person, g.Account, err)
 	}
@@ -182,7 +200,11 @@ func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name pol
 		if how != "" {
 			break
 		}
-		if same, err := r.Names.gid(ctx, other); err == nil && same == gid {
+		same, err := r.Names.gid(ctx, other)
+		if errors.Is(err, system.ErrNameServiceHangs) || ctx.Err() != nil {
+			return 0, fmt.Errorf("cannot check whether %s is equivalent to root: %w", name, cmp.Or(ctx.Err(), err))
+		}
+		if err == nil && same == gid {
 			how = fmt.Sprintf("it has the same gid as %s: %s", other, policy.RootEquivalent(other))
 		}
 	}
