@@ -26,7 +26,8 @@ import (
 //	a part of what the last command prints, where … stands for anything on that line
 //	```
 //
-// A command that is marked "refused" must exit with 1, and one that is marked "fails" with anything but 0.
+// A command that is marked "refused" must exit with 1. A command must exit with anything but 0 if the guide shows an
+// error as its output, or if a comment says when it fails, as in "# fails until carol approves".
 var guides = []string{
 	"quickstart.md", "use/request-access.md", "use/approve.md", "use/troubleshooting.md",
 	"deploy/production.md", "deploy/break-glass.md", "deploy/bastion.md", "deploy/protect-admins.md",
@@ -73,7 +74,8 @@ type guideCommand struct {
 var (
 	fencedBlock  = regexp.MustCompile("(?ms)^```([a-z]*)\n(.*?)^```$")
 	whoTypes     = regexp.MustCompile(`^# (?:on ([a-z0-9]+), )?as ([a-z]+)$`)
-	markedLine   = regexp.MustCompile(`^(.+?)  +# (refused|fails)$`)
+	markedLine   = regexp.MustCompile(`^(.+?)  +# (refused|fails .+)$`)
+	shownError   = regexp.MustCompile(`(?m)^(pim-ssh: | *try: |Permission denied|the cluster is unavailable)`)
 	namedCommand = regexp.MustCompile("`((?:pim-ssh|pim-brokerd|pim-hostd|ssh|ssh-add|ssh-keygen|systemctl|journalctl|apt) [^`]+)`")
 )
 
@@ -116,7 +118,9 @@ func parseGuide(text string) (guide, error) {
 			}
 			s.commands = append(s.commands, commands...)
 		case language == "text" && previous == "sh" && strings.TrimSpace(prose) == "":
-			s.commands[len(s.commands)-1].shows = strings.Split(strings.TrimSpace(body), "\n")
+			last := &s.commands[len(s.commands)-1]
+			last.shows = strings.Split(strings.TrimSpace(body), "\n")
+			last.fails = last.fails || shownError.MatchString(body)
 		case language == "yaml" && g.policy == "":
 			g.policy = body
 		default:
@@ -170,7 +174,7 @@ func parseCommands(block string) ([]guideCommand, error) {
 
 func newGuideCommand(prompt, line string) guideCommand {
 	if m := markedLine.FindStringSubmatch(line); m != nil {
-		return guideCommand{prompt: prompt, line: m[1], refused: m[2] == "refused", fails: m[2] == "fails"}
+		return guideCommand{prompt: prompt, line: m[1], refused: m[2] == "refused", fails: m[2] != "refused"}
 	}
 	return guideCommand{prompt: prompt, line: line}
 }
@@ -206,6 +210,23 @@ func TestGuidesMayNotHaveCodeThatIsNotRun(t *testing.T) {
 	} {
 		if _, err := parseGuide(page); err == nil {
 			t.Errorf("%s is accepted", name)
+		}
+	}
+}
+
+func TestGuidesShowWhichCommandsFail(t *testing.T) {
+	parallel(t)
+	for rest, fails := range map[string]bool{
+		"\n```\n\n```text\nactive":                      false,
+		"\n```\n\n```text\npim-ssh: no broker answered": true,
+		"  # fails until carol approves":                true,
+	} {
+		g, err := parseGuide("```sh\n# as dave\npim-ssh status" + rest + "\n```\n")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := g.sections[0].commands[0]; got.fails != fails || got.line != "pim-ssh status" {
+			t.Errorf("%q is read as %+v", rest, got)
 		}
 	}
 }
