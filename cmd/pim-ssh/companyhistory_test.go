@@ -52,7 +52,6 @@ type realAccess struct {
 	id, user, role, approver string // a console session has only an id, and the backup job does not print its own
 	granted, began, ended    period
 	hosts                    []string // that it certainly covered
-	delivered                period   // when its host came back, for a console session
 	isByLabel                bool
 	isUncertain              bool     // its command was interrupted
 	logins                   []string // the host of each

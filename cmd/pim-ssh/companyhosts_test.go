@@ -267,13 +267,11 @@ func (h *companyHost) goOffline() {
 func (h *companyHost) switchOn() {
 	if !h.isOnline {
 		h.c.tell("# %s is switched on", h.name)
-		since := h.c.now()
 		h.start()
 		h.c.checkHostList()
-		if session := h.heldSession; session != nil {
+		if h.heldSession != nil {
 			h.heldSession = nil
 			h.c.awaitTally(h)
-			session.delivered = period{since, h.c.now()}
 		}
 	}
 }

@@ -141,6 +141,8 @@ func (c *company) askAboutIncident(since time.Time) {
 		if a.role == "" { // the incident must not cast doubt on other hosts
 			q.host = anyOf(c, slices.DeleteFunc(c.hostNames(), func(name string) bool { return name == q.host })...)
 			c.askGrants(q)
+		} else if len(a.hosts) > 0 && !a.isUncertain {
+			c.askHistory(a)
 		}
 	}
 	c.askQuestions(4, since.Add(-time.Minute))
@@ -270,6 +272,17 @@ func (c *company) askGrants(q auditQuestion) {
 		}
 		return c.compareIDs(ids, q.mustMatch, q.mayMatch)
 	})
+}
+
+// askHistory checks that audit show calls a request's history verified only if the grant is in it.
+func (c *company) askHistory(a *realAccess) {
+	o := c.audit("audit show --json " + a.id)
+	for _, line := range decodeLines[auditLine](c, o) {
+		if line.Verdict.State == "verified" && !strings.Contains(o.stdout, `"kind":"GrantOpened"`) {
+			c.fail("audit show is verified, but lacks the grant", o)
+		}
+		c.reach("audit show is " + line.Verdict.State)
+	}
 }
 
 // withExtensions is mayMatch for an answer that follows sessions from a grant into its extension.

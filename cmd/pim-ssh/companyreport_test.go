@@ -54,9 +54,7 @@ func (c *company) compareReport(q auditQuestion, page string) error {
 		}
 	}
 	must := func(a *realAccess) bool { return !a.isUncertain && q.contains(a.granted.widened(rounding)) }
-	may := func(a *realAccess) bool { // a late session also counts when it arrives, in case its host's clock was wrong
-		return q.overlaps(a.granted.widened(rounding)) || q.overlaps(a.delivered.widened(rounding))
-	}
+	may := func(a *realAccess) bool { return q.overlaps(a.granted.widened(rounding)) }
 	_, rows, _ := strings.Cut(page, `id="each-grant"`)
 	ids := slices.Compact(slices.Sorted(slices.Values(reportedID.FindAllString(rows, -1))))
 	return errors.Join(
