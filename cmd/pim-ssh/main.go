@@ -11,9 +11,9 @@ import (
 const heapFloor = 8 << 20
 
 func main() {
-	// Raise the GC percentage so that the first garbage collection waits until the heap reaches 16 MiB, which a short
-	// command never does. Otherwise allocating heapFloor bytes below would trigger a collection. The cleanup function
-	// restores the usual percentage after the first collection.
+	// Postpone the first garbage collection, which allocating heapFloor bytes below would otherwise trigger. With a GC
+	// percentage of 400, Go first collects when the heap reaches 16 MiB, and a short command never gets that far. After
+	// the first collection, the AddCleanup callback restores the usual percentage.
 	usual := debug.SetGCPercent(400)
 	runtime.AddCleanup(new(*int), func(percent int) { debug.SetGCPercent(percent) }, usual)
 	floor := make([]byte, heapFloor)

@@ -35,8 +35,10 @@ type roleJSON struct {
 	Approvers []statement.Person   `json:"approvers"` // excludes the current user
 	Eligible  bool                 `json:"eligible"`
 
-	Until     statement.Time    `json:"eligible_until,omitzero"` // when eligibility expires; zero if permanent or not eligible
-	Parts     []policy.Part     `json:"parts,omitempty"`         // the quorum's parts, if it has several
+	Until statement.Time `json:"eligible_until,omitzero"` // when eligibility expires; zero if permanent or not eligible
+	// Parts is set if the role needs approvals from several groups, such as one from the DBAs and one from security. It
+	// has one entry per group.
+	Parts     []policy.Part     `json:"parts,omitempty"`
 	Fallback  []policy.Fallback `json:"fallback,omitempty"`
 	Factors   policy.Factors    `json:"factors,omitzero"`
 	Reason    int               `json:"reason_least,omitzero"`
@@ -135,8 +137,8 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 // hostsOfRoles returns the hosts that the listed roles cover. In a large fleet it returns nil, unless the output is
 // JSON. The table then shows each role's "hosts" setting instead of host names.
 func hostsOfRoles(ctx context.Context, c *cli.Connection, all bool) (map[statement.HostName]client.Host, error) {
-	// Find out cheaply whether the fleet is large. For a small fleet, FindHosts ignores the limit and returns all
-	// hosts.
+	// Ask for just one host, to find out cheaply whether the fleet is large. For a small fleet, FindHosts ignores the
+	// limit and returns all hosts, so nothing is omitted and we are done.
 	found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1})
 	switch {
 	case err != nil, found.Omitted == 0:

@@ -32,10 +32,11 @@ type whoamiJSON struct {
 	Auditor    bool                 `json:"auditor"`
 	Keys       []statement.Key      `json:"keys"`
 	Passkeys   []statement.Key      `json:"passkeys,omitempty"`
-	Ends       []endingJSON         `json:"ends,omitempty"` // the roles in Eligible that have an expiry date
+	Ends       []endingJSON         `json:"ends,omitempty"` // when eligibility expires, for each role where it is temporary
 	Codes      *totp.StatusJSON     `json:"codes,omitzero"` // TOTP status as the broker reports it (unverified)
 
-	SignIn *policy.SignIn `json:"sign_in,omitzero"` // the SSO login, possibly expired, with only the groups that the policy names
+	// SignIn is the user's SSO session, which may have expired. Groups that the policy does not mention are left out.
+	SignIn *policy.SignIn `json:"sign_in,omitzero"`
 
 	OperatorUntil statement.Time `json:"operator_until,omitzero"` // set if a grant makes the user an operator
 	AuditorUntil  statement.Time `json:"auditor_until,omitzero"`

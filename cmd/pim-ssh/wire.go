@@ -55,14 +55,16 @@ func run(env *cli.Env, args []string) int {
 	env.ShowError(err)
 	env.SaveRefusal(err)
 	ssh.UpdateHostList(env)
-	if env.Command != "known-hosts" { // Do not warn twice: ssh runs "pim-ssh match" before "pim-ssh known-hosts".
+	// During one login, ssh runs "pim-ssh match" and then "pim-ssh known-hosts". Skip the warning in the second, so
+	// that it does not appear twice.
+	if env.Command != "known-hosts" {
 		ssh.WarnIfMoved(env)
 	}
 	return cli.ExitCode(err)
 }
 
-// hostFirst moves the host in front of ssh's options in "pim-ssh ssh" and "pim-ssh access ssh" command lines. It skips
-// the word "access" and any --profile flag, and passes the rest to ssh.HostFirst.
+// hostFirst reorders the arguments of "pim-ssh ssh" and "pim-ssh access ssh", so that "-p 22 db1" becomes "db1 -p 22".
+// ssh.HostFirst does the work. This function only steps over a leading "access" or "--profile NAME".
 func hostFirst(args []string) []string {
 	command := slices.IndexFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") })
 	isProfile := command > 0 && args[command-1] == "--profile"

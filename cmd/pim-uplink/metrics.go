@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// metricsServer serves the agent's metrics, and none of its own.
+// metricsServer serves pim-hostd's metrics over HTTP. It adds no metrics about pim-uplink itself.
 type metricsServer struct{ log *slog.Logger }
 
 // serve runs the metrics endpoint, querying the agent for each request. If the agent does not answer, every path

@@ -9,10 +9,11 @@ import (
 	"strings"
 )
 
-// samples has a value for each round, by BENCHMARK:METRIC.
+// samples maps "BENCHMARK:METRIC" to the measured values, one for each time that the benchmark ran.
 type samples map[string][]float64
 
-// resultLine matches what go test prints for one round. It adds #01 to a repeated name.
+// resultLine matches one benchmark result in the output of go test, and captures the name and the metrics. If several
+// sub-benchmarks have the same name, go test adds a suffix such as #01 to the later ones.
 var resultLine = regexp.MustCompile(`(?m)^Benchmark(\S+)\s+\d+\s+(.*)$`)
 
 func parseSamples(output string, processors int) samples {
@@ -36,7 +37,9 @@ type figure struct {
 	Min    float64 `json:"min"`
 	Max    float64 `json:"max"`
 	Floor  float64 `json:"floor,omitzero"`
-	Ratio  float64 `json:"ratio,omitzero"` // the median of each round's ratio to its baseline (floor)
+	// Ratio compares the result with a baseline (the "floor") that was measured alongside it. It is the median of
+	// value/baseline over all rounds.
+	Ratio float64 `json:"ratio,omitzero"`
 }
 
 // median returns the median, rounded to four significant digits.

@@ -1,6 +1,8 @@
 // Command bench runs the benchmarks in rows.txt for `make bench`, one at a time, and prints a report. It fails if a
-// result is worse than the one saved in kept.json. It compares counts, and ratios to a baseline (the "floor") measured
-// in the same run. Read rows.txt first.
+// result is worse than the one saved in kept.json.
+//
+// Timings depend on the machine, so each is compared as a ratio to a baseline (the "floor"), which is simpler work
+// measured in the same run. Counts are compared directly. Read rows.txt first.
 package main
 
 import (

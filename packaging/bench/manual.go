@@ -11,7 +11,7 @@ import (
 var (
 	// generatedPart is the part of the manual that comes from the saved results.
 	generatedPart = regexp.MustCompile(`(?m)^Measured on .*\n\n(\|.*\n)+`)
-	// unit finds the unit in the name of a metric.
+	// unit matches the unit in a metric's name, such as "ms" in "p50-ms".
 	unit = regexp.MustCompile(`\b((events-)?per-s|ms|s|KB|MB|bytes|cores)\b`)
 )
 
@@ -37,8 +37,8 @@ func manualTable(rows []row, kept results) string {
 		}
 		f := kept.Figures[r.name]
 		baseline := ""
-		// Show the baseline only if its metric has "floor" in its name. The other baselines just correct for the speed
-		// of the machine.
+		// r.floor is the name of the baseline's metric. Show the baseline only if that name contains the word "floor".
+		// Other baselines are measured just to cancel out the speed of the machine.
 		if strings.Contains(r.floor, "floor") {
 			baseline = withUnit(f.Floor, r.floor)
 		}

@@ -14,7 +14,7 @@ var rowsText string
 // row is one line of rows.txt, which explains the fields.
 type row struct {
 	pkg, name, benchmark, metric, floor string
-	goal, tolerance                     float64 // 0: none
+	goal, tolerance                     float64 // each is 0 if the row leaves that field empty
 	goalIsRatio, inManual               bool
 }
 

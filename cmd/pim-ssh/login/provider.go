@@ -51,9 +51,11 @@ func newProvider(name statement.IssuerName, entry policy.Issuer) (*provider, err
 	return &provider{name: name, Issuer: entry, client: client}, nil
 }
 
-// discoveryLimit is the hint for an identity provider whose discovery document is not under its issuer URL. We refuse
-// such providers on purpose. In Azure AD B2C's default setup, for example, all login flows share one issuer, so
-// trusting that issuer would also accept tokens from the public sign-up flow.
+// discoveryLimit is the hint to show if an identity provider's OIDC discovery document is not under its issuer URL.
+//
+// We refuse such providers on purpose. Azure AD B2C is an example: by default, each of its login flows has a separate
+// discovery document, but all flows have the same issuer. If we trusted that issuer, we would also accept tokens from
+// the public sign-up flow.
 const discoveryLimit = "a discovery document that is not below the issuer is not supported; in Azure AD B2C, set the " +
 	"Issuer (iss) claim to the form with /tfp/"
 
@@ -96,8 +98,9 @@ func isHTTPS(address string) bool {
 	return err == nil && u.Scheme == "https" && u.Host != ""
 }
 
-// failure classifies err as an untrusted TLS certificate, an outage or a bad response. The first argument is the
-// message for a bad response.
+// failure turns the error from a call to the identity provider into a message for the user. It recognises an untrusted
+// TLS certificate and an outage. Any other error counts as a bad response, and is described by the text in the
+// "otherwise" argument.
 func (p *provider) failure(otherwise string, err error) error {
 	var (
 		certificate *tls.CertificateVerificationError

@@ -80,7 +80,8 @@ func findProposal(ctx context.Context, c *cli.Connection, hash string) (*client.
 	return p, nil
 }
 
-// approve signs a proposed revision, after the same checks as for a revision in a file.
+// approve adds the user's signature to a proposed revision that is waiting at the brokers. It first runs the same
+// checks as "policy sign" does for a revision that stewards pass around as a file.
 func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags signFlags, allowSecond bool) error {
 	j := joined{c, true}
 	r := revision{before: c.Chain(), doc: p.Next, proof: p.Proof}

@@ -110,7 +110,8 @@ func nextToSign(ctx context.Context, c *cli.Connection) (statement.Proof, error)
 	return statement.Proof{}, err
 }
 
-// checkReplaceable refuses to write a signed policy file over a policy.yaml, whose comments no command can bring back.
+// checkReplaceable returns an error if path is an existing policy.yaml. Overwriting it with a signed policy file would
+// lose its YAML comments for good, because the signed policy does not contain them.
 func checkReplaceable(path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil

@@ -120,8 +120,8 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 			env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 		}
 	}
-	// Under --strict, fail on any warning except those in file.Joined, which are about YAML values that span several
-	// lines. Authors cannot avoid those warnings if their tools wrap long lines.
+	// With --strict, warnings make the check fail. The exception is warnings about YAML values that span several lines
+	// (file.Joined), because authors cannot avoid those if their tools wrap long lines.
 	if strict && len(warnings) > len(file.Joined) {
 		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}

@@ -13,14 +13,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// custodianSigner is the key of a current custodian.
+// custodianSigner signs with the offline break-glass key of a custodian whom the current policy lists.
 type custodianSigner struct {
 	name policy.CustodianName
 	ssh.Signer
 }
 
-// findCustodians opens the custodians' key files. Call it before signing, so that a wrong file does not leave a partly
-// signed revision at the brokers. It returns nil if the new revision needs no custodian's signature.
+// findCustodians opens the given files, which hold custodians' break-glass keys. It returns nil if the next revision
+// needs no custodian's signature.
+//
+// Call it before the steward signs. If a wrong file were noticed only afterwards, a partly signed revision would be
+// left waiting at the brokers.
 func findCustodians(ctx context.Context, c *cli.Connection, files []string, next *policy.Document) ([]custodianSigner, error) {
 	if need, err := c.Policy().Signatures(next, nil); err != nil || need.Needed == 0 {
 		return nil, err
@@ -87,7 +90,9 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodia
 // The user may have no key that the brokers accept, so this function reads only the policy, which needs no
 // authentication.
 func EditAsCustodians(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
-	if a := c.Announced(); a != nil { // Do not replace a delayed revision, because hosts are already counting down its delay.
+	// Refuse if another revision is already published and will take effect after a delay. We do not replace that
+	// revision, because hosts are already counting down to it.
+	if a := c.Announced(); a != nil {
 		return broker.Refusef(broker.Conflict, "run this command again after that", "another revision %d takes effect at %s",
 			a.Revision, c.Time(a.From))
 	}

@@ -128,8 +128,8 @@ func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
 	return exported(c.Chain())
 }
 
-// CheckEditable returns the error with which Edit would refuse the file or the user. Commands call it before they
-// create a key or print a join code. The change may be nil.
+// CheckEditable is a dry run of Edit's checks. For example, it fails if the user is not a steward or policy.yaml cannot
+// be edited. Commands call it to fail early, before they create a key or print a join code. The change may be nil.
 func CheckEditable(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
 	if change == nil {
 		change = func(*policyfile.Editor, *policy.Document) error { return nil }
@@ -142,8 +142,10 @@ func CheckEditable(ctx context.Context, c *cli.Connection, flags EditFlags, chan
 type plannedEdit struct {
 	chain         policy.Chain // the policy history that the edit is based on
 	before, after source
-	wasOutdated   bool     // the file was an older revision, so the edit also brings it up to date
-	sent          revision // the revision that has the change, if the brokers have one
+	// wasOutdated is true if policy.yaml still matched an older revision. The edit then also adds the changes that were
+	// published since.
+	wasOutdated bool
+	sent        revision // the revision at the brokers that contains this change; zero if they have none yet
 }
 
 func (p plannedEdit) changesTerm() bool {

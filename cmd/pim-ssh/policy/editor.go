@@ -71,7 +71,8 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 		env.Term.Warn("your changes are saved in %s; to continue, run pim-ssh policy edit, and copy them from there", draft.Name())
 		return err
 	}
-	// Keep an unchanged draft file, because an editor that returned immediately may still have it open.
+	// If nothing has changed, do not delete the temporary file. Some editors return at once and stay open in the
+	// background, so the user may still be editing it.
 	if bytes.Equal(p.after.text, start.text) {
 		env.Term.Info("if your editor is still open, your changes stay in %s; set EDITOR to a command that waits, "+
 			"such as \"code --wait\", run pim-ssh policy edit, and copy them from there", draft.Name())
@@ -161,7 +162,8 @@ func editUntilValid(ctx context.Context, env *cli.Env, path string) (source, err
 	}
 }
 
-// takesLine lists the editors that understand +LINE. Others would open a file of that name.
+// takesLine lists the editors that accept an argument such as +12 to jump to a line. Other editors would try to open a
+// file named "+12".
 var takesLine = []string{"vi", "vim", "nvim", "nano", "emacs", "emacsclient", "micro", "editor"}
 
 func runEditor(env *cli.Env, path string, line int) error {

@@ -41,7 +41,8 @@ func affectedAccess(ctx context.Context, c *cli.Connection, r revision) (lines [
 	for _, request := range requests {
 		tokens = append(tokens, broker.SignInsOf(request.Dossier)...)
 	}
-	// If an identity provider's key cannot be fetched, the grants that need it are listed as unverified.
+	// ChainFor fetches the identity providers' keys that are needed to verify the SSO tokens. Ignore its error: a grant
+	// whose token cannot be checked is listed below as unverified.
 	before, _ := c.ChainFor(ctx, tokens...)
 	after := policy.UnverifiedNext(before, r.doc, r.proof)
 

@@ -49,7 +49,8 @@ func printExposures(env *cli.Env, doc *policy.Document) {
 	}
 }
 
-// pageExposures returns what a compromised mobile approval server could do to each role, if the policy has one.
+// pageExposures describes, for each role, what an attacker could do by compromising the mobile approval server. It
+// returns nil if the policy has no such server (doc.Page).
 func pageExposures(doc *policy.Document, now statement.Time) (all []policyfile.PageExposure) {
 	if doc.Page == "" {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// hostFindingsJSON is a host with some of its findings, as `policy check -o json` prints it.
+// hostFindingsJSON lists the problems that one host reports with break-glass or with session recording, for `policy
+// check -o json`.
 type hostFindingsJSON struct {
 	Host     statement.HostName `json:"host"`
 	Findings []string           `json:"findings"`
@@ -25,9 +26,11 @@ const (
 	maxHosts = 20
 )
 
-// hostFindings returns two lists of hosts: those where break-glass is broken or overdue for a drill, and those that
-// cannot record sessions. The stewards may be able to fix that in the next revision. Both lists are empty if the policy
-// uses neither feature, or if the user cannot read host reports.
+// hostFindings returns the hosts with problems that the stewards may be able to fix in the next revision. The
+// breakglass result lists hosts where break-glass access is broken or overdue for a test. The recording result lists
+// hosts that cannot record sessions.
+//
+// Both are empty if the policy uses neither feature, or if the user cannot read host reports.
 func hostFindings(ctx context.Context, env *cli.Env, doc *policy.Document) (breakglass, recording []hostFindingsJSON) {
 	if doc.Breakglass == nil && doc.Recordings == nil {
 		return nil, nil

@@ -12,8 +12,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// lockoutWarnings warns about a revision that leaves no auditor, and about changes in which a mistake could not be
-// repaired by a later revision.
+// lockoutWarnings returns warnings about changes that could lock everyone out, such as replacing all the stewards' keys
+// or all the brokers' addresses. No later revision could repair a mistake in such a change. It also warns if the
+// revision removes the last auditor.
 func lockoutWarnings(before, next *policy.Document) (lines []string) {
 	if next.Revision == 1 {
 		return nil

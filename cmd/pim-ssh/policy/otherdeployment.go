@@ -7,7 +7,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// useOwnFile is the hint for a policy.yaml of another deployment, which must be neither published nor replaced.
+// useOwnFile is the hint to show if the user's policy.yaml belongs to another deployment. It deliberately does not
+// suggest publishing or overwriting that file.
 const useOwnFile = "run this command in the directory that has this deployment's policy.yaml"
 
 // sharesBroker reports whether two policies list a broker with the same identity key. It ignores names, because
@@ -33,7 +34,7 @@ func checkNotOfOtherProfile(env *cli.Env, chain policy.Chain, next *policy.Docum
 		return nil
 	}
 	for _, profile := range env.Profiles() {
-		// Profiles has just read this directory, so StateDir cannot fail.
+		// Ignore the error. env.Profiles has just found the state directory, so StateDir will find it too.
 		dir, _ := (&cli.Env{Getenv: env.Getenv, UID: env.UID, Profile: profile}).StateDir()
 		other, err := client.Open(client.Config{Dir: dir})
 		if err == nil && other.Chain().Deployment() != chain.Deployment() && sharesBroker(other.Policy(), next) {

@@ -18,7 +18,7 @@ import (
 type personChange struct {
 	flags               EditFlags
 	account             string
-	newKeys             []string // --key of person add
+	newKeys             []string // the values of the --key flag of "policy person add"
 	addKeys, removeKeys []string
 	removePasskeys      []string
 	join, leave         []string
@@ -35,7 +35,8 @@ type personChange struct {
 // SubjectUsage is the help text of --subject.
 const SubjectUsage = "the user's identity at an identity provider, as `ISSUER=SUBJECT` or ISSUER=none"
 
-// RemoveUserCommand is pim-ssh user remove. Its older spelling, policy person remove, does not propose by default.
+// RemoveUserCommand is pim-ssh user remove. If propose is true, the command signs the change and sends it to the
+// brokers. It is false for the older command "policy person remove", which by default only edits policy.yaml.
 func RemoveUserCommand(env *cli.Env, propose bool) *cobra.Command {
 	c := personChange{propose: propose}
 	cmd := c.command(env, c.remove, "remove NAME", "remove a user, or only some of their groups or keys",
@@ -139,9 +140,10 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	return nil
 }
 
-// proposeChange signs the change and sends it to the brokers. Removing a user or a key is urgent, so a missing or
-// unusable policy.yaml does not stop it: it edits the published policy instead. That fallback is off if --policy names
-// a file.
+// proposeChange signs the change and sends it to the brokers.
+//
+// Removing a user or a key is urgent, so it must work even if policy.yaml is missing or unusable. In that case the
+// change is applied to the published policy instead, unless the user named a file with --policy.
 func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit func() error) error {
 	to, err := env.Connect(ctx)
 	if err != nil {
@@ -268,8 +270,8 @@ func (c *personChange) changeKeys() error {
 	return c.removeNamed(c.removeKeys, c.before.People[c.person].Keys, "key", func(key statement.Key) { c.editor.RemoveKey(c.person, key) })
 }
 
-// removeNamed calls the remove callback for each of the user's keys that matches one of the names. The "what" argument
-// is the noun for error messages: "key" or "passkey".
+// removeNamed calls remove for each key in held that the user asked to remove. An entry in names identifies a key, for
+// example by its fingerprint, or is "all". The "what" argument is the noun for error messages: "key" or "passkey".
 func (c *personChange) removeNamed(names []string, held []statement.Key, what string, remove func(statement.Key)) error {
 	if len(held) == 0 && len(names) > 0 {
 		return cli.Missing("pim-ssh policy show", "%s has no %s", c.person, what)

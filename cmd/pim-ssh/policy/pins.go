@@ -13,17 +13,18 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// pinHosts stops a former operator's key from enrolling more hosts. It adds "pins" to the next revision: a list of what
-// the key has signed so far, which is all that stays valid. It does the same for a key that needs stronger MFA from now
-// on.
+// pinHosts stops a former operator's key from enrolling more hosts. It writes into the next revision a list of the host
+// enrolments and removals that the key has signed so far, called its "pins". From then on, only those are valid. The
+// same is done for an operator's key that no longer meets the policy's MFA requirement.
 //
-// The asked argument is the --pin-hosts flag. Without it, pins are added only if the policy already has version 5 or
-// later, because pins need that version and older programs cannot read it. Also without the flag, a failure is only a
-// warning, because nothing must prevent stewards from removing an operator.
+// The asked argument is the --pin-hosts flag. Pins need version 5 of the policy format, which older programs cannot
+// read. So without the flag, pins are added only if the policy already has that version or a later one.
+//
+// Without the flag, a failure is only a warning, because stewards must always be able to remove an operator.
 func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.Document, asked bool) (warning string, _ error) {
 	keys := lint.UnpinnedKeys(chain, next)
-	// Without --pin-hosts, skip keys that an earlier revision removed. Someone may have enrolled a fake host with such
-	// a key since, and pinning would make that host valid.
+	// Without --pin-hosts, skip the keys that an earlier revision already removed. Someone may have used such a key to
+	// enrol a fake host after the removal. Listing the key's hosts in the policy now would declare the fake host valid.
 	if !asked {
 		keys = slices.DeleteFunc(keys, func(key statement.Key) bool {
 			return !chain.Current().AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true})
@@ -65,9 +66,9 @@ func (j joined) addPins(ctx context.Context, next *policy.Document, keys []state
 	return nil
 }
 
-// checkPinsAreComplete refuses a new revision whose pins are out of date. Pins list the hosts that stay valid after
-// their operator's key is removed. If the key enrolled another host after the revision was signed, publishing the
-// revision would make that host unusable.
+// checkPinsAreComplete checks a new revision that removes an operator's key. Such a revision can list the hosts that
+// the key has enrolled (its "pins"), and then only those hosts stay valid. The check fails if the key enrolled another
+// host after the list was made, because publishing the revision would make that host unusable.
 func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
 	chain := c.Chain()
 	for _, proof := range proofs[min(uint64(len(proofs)), chain.Ref().Revision):] {

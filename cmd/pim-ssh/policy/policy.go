@@ -126,7 +126,8 @@ roles:
     # For MFA, temporary eligibility, tickets, budgets, working hours and more, see policy.yaml(5).
 `
 
-// readFile reads a policy.yaml, and prints how it read ambiguous values.
+// readFile reads and parses a policy.yaml. If a value is ambiguous, such as a date without a time, it tells the user
+// how the value was interpreted.
 func readFile(env *cli.Env, path string) (policyfile.File, error) {
 	text, err := readText(path)
 	if err != nil {

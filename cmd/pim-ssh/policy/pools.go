@@ -9,7 +9,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// checkPoolNamesAreFree refuses a new revision in which a pool's name pattern matches a host that an operator enrolled.
+// checkPoolNamesAreFree checks a new revision's host pools, which are groups of hosts that enrol by themselves. Each
+// pool reserves a pattern of host names, such as web-*. The check fails if an ordinary host, enrolled by an operator,
+// already has such a name.
 func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
 	if uint64(len(proofs)) <= c.Chain().Ref().Revision {
 		return nil
@@ -25,7 +27,9 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 	}
 	for name, host := range hosts {
 		if host.Token.Pool != "" || poolenrol.CheckOutside(c.Policy(), host.Token) != nil {
-			continue // skip a host that belongs to a pool, or whose name already clashes with a pool in the current policy
+			// Only new clashes with ordinary hosts matter. Skip hosts that belong to a pool, and hosts whose name
+			// already clashes with a pool under the current policy.
+			continue
 		}
 		if err := poolenrol.CheckOutside(next, host.Token); err != nil {
 			return cli.Denied("choose another pattern; or, if that machine no longer exists: pim-ssh host remove "+string(name),

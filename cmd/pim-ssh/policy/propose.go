@@ -33,8 +33,9 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := sourcePath(env, strings.Join(args, ""))
-			// Hold the lock from reading the file until the current policy is fetched, so that no other command
-			// publishes an edit in between.
+			// Take the lock before reading the file, and hold it until the current policy has been fetched. Otherwise
+			// another command could publish an edit between those two steps, and the text that we read would lack that
+			// edit.
 			lock, err := env.LockFile(cmd.Context(), path)
 			if err != nil {
 				return err
@@ -98,8 +99,8 @@ func renewCommand(env *cli.Env) *cobra.Command {
 				lifetime = keptTerm(cmd.Context(), c)
 			}
 			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
-			// Pins (the hosts that former operators enrolled) stay in force once published, so the new revision need
-			// not repeat them.
+			// Do not copy the Pins field, which lists the hosts that former operators enrolled. Once published, that
+			// list applies under all later revisions too.
 			file.Document.Pins = nil
 			flags.isEdit = true
 			return propose(cmd.Context(), c, c.Chain(), file, flags)
@@ -119,7 +120,7 @@ func (f *signFlags) addProposeFlags(cmd *cobra.Command) {
 	set.BoolVar(&f.upgrade, "upgrade", false, upgradeUsage)
 }
 
-// propose signs a file as the next revision, hands it to the brokers, and prints the result.
+// propose signs the contents of a policy.yaml as the next revision, sends that to the brokers, and prints the result.
 func propose(ctx context.Context, c *cli.Connection, base policy.Chain, file policyfile.File, flags signFlags) error {
 	r, err := submit(ctx, c, base, file, flags)
 	if err != nil {
@@ -128,11 +129,11 @@ func propose(ctx context.Context, c *cli.Connection, base policy.Chain, file pol
 	return printProposed(c, r)
 }
 
-// submit signs a file as the revision after base, and sends it to the brokers. Before signing, it checks that the
-// brokers would accept the revision.
+// submit signs the contents of a policy.yaml as the revision that follows base, and sends it to the brokers. Before
+// signing, it checks that the brokers would accept the revision.
 //
-// base must be the policy from which the file was made. The connection may have fetched a newer revision since, and the
-// file would silently undo that revision's changes.
+// base must be the policy that the file was derived from, even if c has fetched a newer revision since. Building on
+// that newer revision would silently undo its changes, because the file does not contain them.
 func submit(ctx context.Context, c *cli.Connection, base policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	if err := checkSteward(c); err != nil {
 		return revision{}, err
@@ -190,7 +191,8 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := r.checkABrokerAnswers(ctx, c.Env); err != nil {
 		return err
 	}
-	// A revision that custodians sign skips the delay, so a waiting revision is no obstacle.
+	// Only one revision at a time can wait for the policy's delay to pass. That limit does not matter if a custodian is
+	// signing, because custodians' signatures make the revision take effect without the delay.
 	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" {
 		return err
 	}

@@ -13,16 +13,18 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// published is the policy as the brokers have it. The signatures of every revision are verified. The client cannot
-// verify that there is no newer revision, or that each revision's delay has ended.
+// published holds the policy that was fetched from the brokers. The signatures of every revision are verified. We have
+// to trust the brokers on two points: that they hide no newer revision, and that the revisions in chain have finished
+// any waiting period before taking effect.
 type published struct {
 	chain     policy.Chain
 	announced *policy.Document // the next revision, if it is waiting for its delay to end
 	waiting   *policy.Document // the proposed revision that still needs signatures, if this user may see it
 }
 
-// readPublished fetches the policy from a broker, which must authenticate with a key from the newest known revision. It
-// needs no user key, and saves nothing.
+// readPublished fetches the policy from a broker. The "known" argument holds the revisions that we already have, and
+// the broker must authenticate with a key that the newest of them lists. The user needs no key for this, and nothing is
+// saved to disk.
 func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (published, error) {
 	brokers, err := api.NewClient(api.Config{Policy: known.Current(), Address: env.Getenv("PIM_SSH_BROKER")})
 	if err != nil {
@@ -31,8 +33,8 @@ func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (publi
 	defer brokers.Close()
 
 	var last api.Policies
-	// Start one revision back, to check that the brokers also have our newest revision. It may have been signed but
-	// never published.
+	// Drop the newest revision that we know, and fetch it again, to check that the brokers really have it. That
+	// revision may have been signed but never published.
 	chain, err := extend(known.Until(known.Ref().Revision-1), known.Deployment(), func(after uint64) ([]statement.Proof, error) {
 		var err error
 		last, err = brokers.PackedPolicies(ctx, after)
@@ -56,9 +58,9 @@ func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (publi
 	return p, nil
 }
 
-// readAsStranger is like readPublished, for a computer that has not joined. It takes only the brokers' addresses from
-// the file. Their keys come from the fetched history, which is verified against the deployment ID, so the file need not
-// be trusted.
+// readAsStranger is like readPublished, for a computer that has not joined the deployment. The file argument is the
+// user's policy.yaml. It need not be trusted, because it only supplies the brokers' addresses. The brokers' keys come
+// from the fetched revisions, which are verified against the deployment ID in id.
 func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.Document) (published, error) {
 	deployment, err := statement.ParseHash(id)
 	if err != nil {
@@ -81,8 +83,8 @@ func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.D
 	return published{}, errors.Join(failures...)
 }
 
-// FetchAll downloads all revisions of a deployment from the server at address. It verifies their signatures, but not
-// that their delays have passed.
+// FetchAll downloads all revisions of a deployment from the server at address, and verifies their signatures. A policy
+// can require a delay before a revision takes effect, but FetchAll does not check that this time has passed.
 func FetchAll(ctx context.Context, address string, deployment statement.Hash) (policy.Chain, error) {
 	return extend(policy.Chain{}, deployment, func(after uint64) ([]statement.Proof, error) {
 		return api.UnverifiedPoliciesAt(ctx, address, "", after)

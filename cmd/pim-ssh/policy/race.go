@@ -20,8 +20,8 @@ func isOvertaken(ctx context.Context, c *cli.Connection, r revision) bool {
 // must already have fetched that revision.
 func lostRace(c *cli.Connection, base policy.Chain, isEdit bool) error {
 	hint := "run this command again"
-	// The user proposed a whole policy.yaml, which lacks the other revision's changes. Simply retrying would undo those
-	// changes.
+	// If the user proposed a whole policy.yaml, do not suggest simply retrying. Their file lacks the changes that were
+	// just published, so proposing it again would undo them.
 	if !isEdit {
 		hint = "add the changes that pim-ssh policy log shows to policy.yaml, then run: pim-ssh policy propose"
 	}

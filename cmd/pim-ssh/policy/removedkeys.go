@@ -28,7 +28,7 @@ func removedKeys(before, after *policy.Document) (removed []removedKey) {
 
 	for _, person := range slices.Sorted(maps.Keys(before.People)) {
 		if before.Blocker(person) {
-			continue // skip blockers (systems that can only block users), because they have no account on any host
+			continue // Skip a "blocker", such as an HR system, whose key can only block users. It has no account on any host.
 		}
 		for _, key := range before.People[person].Keys {
 			if !stays[key] {
@@ -80,8 +80,8 @@ func (j joined) connection() *cli.Connection {
 	return j.c
 }
 
-// readKeyUses returns where hosts report that keys are authorised, and which keys are blocked. If the reports cannot be
-// read, the string says why.
+// readKeyUses returns the SSH keys that hosts report finding in authorized_keys files, and the keys that are blocked.
+// If the hosts' reports cannot be read, the string result holds the reason.
 func readKeyUses(ctx context.Context, c *cli.Connection) (standing.KeyUses, []broker.BlockedKey, string) {
 	if c == nil {
 		return standing.KeyUses{}, nil, "no broker was contacted"

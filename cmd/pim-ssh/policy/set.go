@@ -14,13 +14,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// readsAsTyped matches values that can be written to YAML without quoting. Outside quotes and brackets, # can start a
-// comment, and a comma can end the value.
+// readsAsTyped matches values that can be written to YAML exactly as the user typed them. These are values without # or
+// a comma, and values that are already in quotes or brackets. Any other value needs quoting, because # can start a
+// comment and a comma can end the value.
 var readsAsTyped = text.LazyRegexp(`^[^#,]*$|^ *["'[{].*["'\]}] *$`)
 
 const setExample = "pim-ssh policy edit stewards.threshold=2"
 
-// setCommand is the older spelling of policy edit with arguments.
+// setCommand is "pim-ssh policy set KEY=VALUE", the old name of "pim-ssh policy edit KEY=VALUE".
 func setCommand(env *cli.Env) *cobra.Command {
 	cmd := editCommand(env)
 	cmd.Use = "set KEY=VALUE..."
@@ -77,8 +78,8 @@ func CheckSettings(settings []string, hint string) error {
 	return nil
 }
 
-// ApplySettings applies KEY=VALUE arguments to the policy. The optional last arguments are a YAML path that is prefixed
-// to each KEY.
+// ApplySettings applies KEY=VALUE arguments to the policy. The "below" arguments name a YAML section that the keys are
+// relative to. For example, with "issuers" and "corp", the key url means issuers.corp.url.
 func ApplySettings(e *policyfile.Editor, settings []string, below ...string) {
 	for _, setting := range settings {
 		key, value, _ := strings.Cut(setting, "=")

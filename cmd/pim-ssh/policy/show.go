@@ -49,7 +49,8 @@ func showCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// showFormat is the -o flag of policy show, whose text format is YAML.
+// showFormat implements the -o flag of "policy show". That command's normal output is YAML, so the flag accepts "yaml"
+// as another name for "text".
 type showFormat struct{ format *cli.Format }
 
 func (f showFormat) Set(name string) error {

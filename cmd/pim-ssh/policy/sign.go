@@ -42,8 +42,8 @@ type signFlags struct {
 	file, out, chain, person, custodian string
 	first, pinHosts, upgrade            bool
 
-	// isEdit is true if the revision applies one change to the current policy, and so cannot undo another revision as
-	// an outdated file could.
+	// isEdit is true if the revision was made by applying one change to the current policy. It is false if the user
+	// supplied a whole policy.yaml, which may be outdated and so undo other stewards' changes.
 	isEdit bool
 }
 
@@ -136,8 +136,8 @@ func isChainFile(data []byte) bool {
 	return bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte(`{"payload"`))
 }
 
-// draft builds the next revision from a policy file, without signing it. It runs the checks and prints the warnings for
-// the first signer.
+// draft builds the next revision from a policy file, without signing it. It checks the revision, and prints warnings to
+// the steward who is about to sign it first.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	next := file.Next(chain, env.Clock().Add(file.Lifetime))
 	if err := checkNotOfOtherProfile(env, chain, &next); err != nil {
@@ -178,8 +178,8 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 	}
 
 	if err := j.checkNumberIsFree(ctx, *r); err != nil {
-		// If the revision number is taken, report that someone else published first. Do not claim that for "policy sign
-		// FILE", where the cause may be an outdated --chain file.
+		// If the brokers already have a revision with this number, tell the user that someone else published first. For
+		// "policy sign FILE", return the plain error instead, because the real cause may be an outdated --chain file.
 		signsToFile := flags.file != ""
 		if !signsToFile && isOvertaken(ctx, j.c, *r) {
 			return false, lostRace(j.c, r.before, r.isEdit)
@@ -241,12 +241,16 @@ type revision struct {
 	before policy.Chain // the earlier revisions; zero for the first revision
 	doc    *policy.Document
 	proof  statement.Proof // the payload, and the signatures collected so far
-	isEdit bool            // the revision applies one change to the current policy
+	// isEdit is true if the revision was made by applying one change to the current policy, and false if it comes from
+	// a whole policy.yaml.
+	isEdit bool
 
 	labelEffects hosts.LabelEffects // how the revision's label changes affect hosts and access
 	affected     term.Field         // the grants and requests that the revision ends or changes
-	summary      *term.Card         // shown instead of the full changes if the terminal has already shown them
-	isConfirmed  bool               // the signer has seen the revision and agreed to sign it
+	// The summary is set if the full list of changes has already been printed. The confirmation prompt then shows this
+	// short version instead.
+	summary     *term.Card
+	isConfirmed bool // the signer has seen the revision and agreed to sign it
 }
 
 // newRevision returns a revision that nobody has signed yet.
@@ -336,8 +340,8 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 		return cli.Denied("do not sign; show the file to the other stewards", "%s: %v", flags.file, err)
 	}
 
-	// J stays empty if this computer has not joined the deployment. That is normal for custodians, and for the stewards
-	// of the first revision.
+	// Leave j empty if this computer has not joined the deployment. That is normal for custodians, and for stewards who
+	// are signing a new deployment's first revision.
 	var j joined
 	if c, err := env.Offline(); err == nil {
 		j = update(ctx, c)
@@ -361,7 +365,8 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	return j.signToFile(ctx, env, flags, r)
 }
 
-// confirm shows a revision, who has signed it and the warnings that it brings, and asks whether to sign it.
+// confirm asks the user whether to sign the revision. The prompt shows what changes, who has signed so far, and any
+// lint warnings that the previous revision did not have.
 func (r *revision) confirm(ctx context.Context, env *cli.Env, asCustodian, yes bool, question string) error {
 	have, err := r.signatures()
 	if err != nil {
@@ -377,8 +382,10 @@ func (r *revision) confirm(ctx context.Context, env *cli.Env, asCustodian, yes b
 }
 
 // checkBrokers refuses a revision that removes or renames every broker, because the Raft cluster would have no voting
-// member left. Brokers refuse such a revision too. Signing a corrected revision on top would not help, because a
-// restore replays every revision, including the bad one.
+// member left.
+//
+// Brokers refuse such a revision too, but it must be caught before it is signed. Adding a corrected revision after it
+// would not help: restoring a cluster replays every revision, including the bad one.
 func (r revision) checkBrokers() error {
 	before := slices.Sorted(maps.Keys(r.before.Current().Brokers))
 	if len(before) == 0 || slices.ContainsFunc(before, func(name statement.BrokerName) bool {
@@ -439,8 +446,8 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	return printSigned(env, r, path, complete, announced)
 }
 
-// complete reports whether the revision has enough signatures. The first result is non-nil if the revision takes effect
-// only after a delay.
+// complete reports whether the revision has enough signatures. If it does, but takes effect only after a delay, the
+// "announced" result is non-nil.
 func (r revision) complete() (announced *policy.Announced, complete bool, err error) {
 	if r.doc.Revision == 1 {
 		_, err = policy.Genesis(r.proof)

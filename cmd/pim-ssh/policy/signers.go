@@ -16,7 +16,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// signatures returns who has signed. It refuses a signature of anybody who is neither a steward nor a custodian.
+// signatures returns who has signed the revision so far. It fails unless every signer is a steward or a custodian.
 func (r revision) signatures() (policy.Signatures, error) {
 	var signers []statement.Signer
 	if len(r.proof.Signatures) > 0 {
@@ -77,8 +77,8 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	return signer, err
 }
 
-// stewardKey finds the key of a steward who has not signed yet. That is the user named with --user, or else the user
-// who joined, or else any steward whose key is on this computer.
+// stewardKey finds the key of a steward who has not signed yet. It picks the steward named with --user. By default, it
+// picks the user in this computer's saved settings or, failing that, any steward whose key is on this computer.
 func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 	have policy.Signatures) (ssh.Signer, error) {
 	doc := r.signedBy()
@@ -111,12 +111,14 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 			return nil, err
 		}
 	}
-	// Only a signature shows whether a security key asked for its PIN, so addSignature checks that later.
+	// The policy may require a security key's PIN, which cannot be checked yet. Only a finished signature shows whether
+	// the PIN was entered, so addSignature checks that later.
 	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, touch)
 }
 
-// checkSecurityKeysAreListed refuses a revision that must be signed with security keys if too few stewards have one in
-// the current policy. Keys that the revision itself adds cannot sign it.
+// checkSecurityKeysAreListed is for a revision that must be signed with security keys. It fails if the current policy
+// lists a security key for too few stewards. Keys that the new revision adds do not count, because they cannot sign
+// that same revision.
 func (r revision) checkSecurityKeysAreListed() error {
 	doc := r.signedBy()
 	lacking := slices.DeleteFunc(slices.Clone(doc.Stewards.People), doc.HasSecurityKey)

@@ -95,8 +95,9 @@ func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 }
 
 // warnOfSecondSignature warns and returns true if the user has already signed a different revision with the same number
-// on this computer. If both revisions got enough signatures, the policy history could fork. Delayed revisions
-// (stewards.delay) cannot cause a fork, so they are ignored.
+// on this computer. If both got enough signatures, the policy history could fork into two valid versions.
+//
+// Revisions that must wait for stewards.delay before taking effect are ignored, because they cannot cause such a fork.
 func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
 	if j.c == nil || r.waits() {
 		return false, nil

@@ -25,10 +25,13 @@ const maxNamed = 20
 // obstacle is a reason why a policy version cannot be used yet.
 type obstacle struct{ what, next string }
 
-// checkReadable refuses a revision that raises the policy's version if a host or broker cannot read the new version.
-// Such a host would start no new grants, and no later revision can lower the version again. A revision that keeps the
-// version only causes warnings: it makes nothing worse, and a dead host must not delay a renewal or the removal of a
-// stolen key.
+// checkReadable checks that all hosts and brokers can read the revision's version of the policy format.
+//
+// If the revision raises the version, a failed check is an error. A host that cannot read the policy would start no new
+// grants, and the version can never be lowered again.
+//
+// If the version stays the same, a failed check is only a warning. Such a revision makes nothing worse, and a dead host
+// must not hold up renewing the policy or removing a stolen key.
 func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, allowed bool) error {
 	version := r.doc.V
 	if version < firstCheckedVersion || r.doc.Revision == 1 { // a new deployment has no hosts or brokers yet
@@ -41,8 +44,8 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	if err != nil && raises {
 		obstacles = []obstacle{{"cannot check which hosts and brokers can read it: " + err.Error(),
 			"sign as a steward who has joined the deployment, while the brokers are reachable"}}
-		// Let a co-signer continue although the check could not run. The first signer has already passed or overridden
-		// it.
+		// The check could not run. Continue anyway if someone else has already signed the revision, because that signer
+		// either passed the check or overrode it with --allow-unreadable.
 		allowed = allowed || len(r.proof.Signatures) > 0
 	}
 
@@ -63,9 +66,11 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	return nil
 }
 
-// upgradeSSO switches a policy that uses SSO to the newer format version, policy.SSOVersion. Older clients cannot read
-// that version, so it switches in only two cases: the steward passed --upgrade, or this revision introduces SSO and all
-// hosts and brokers support the version.
+// upgradeSSO raises the format version of a policy that uses SSO to policy.SSOVersion, if the steward passed --upgrade
+// (the asked argument).
+//
+// Older clients cannot read that version. So without the flag, the version is raised only if this revision is the one
+// that turns SSO on, and all hosts and brokers support the version.
 func (j joined) upgradeSSO(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document, asked bool) {
 	if next.V >= policy.SSOVersion || !next.HasSSO() {
 		return
@@ -110,9 +115,11 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 	return append(brokerObstacles(cluster, policy.RulesFor(version)), hostObstacles(seen, version)...), nil
 }
 
-// brokerObstacles returns the reasons why the brokers cannot run a given version of the cluster's rules: some broker is
-// too old, or the cluster has not switched to that version yet. Unreachable brokers are not checked, because a broker
-// that is too old cannot take part in the cluster after the switch.
+// brokerObstacles returns the reasons why the broker cluster is not ready for a given "rules" version, which is the
+// feature level that all its brokers run at. Either some broker's software is too old, or an operator has not yet
+// switched the cluster to that version.
+//
+// It is safe to skip unreachable brokers: after the switch, a broker that is too old cannot take part in the cluster.
 func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
 	var old []string
 	for _, b := range cluster.Brokers {

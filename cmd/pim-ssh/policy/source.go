@@ -116,7 +116,9 @@ func (s source) caughtUp(chain policy.Chain) (source, bool) {
 	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 {
 		return s, false
 	}
-	for range 2 { // Make up to two passes, because the first pass's edits can change the defaults of other settings.
+	// Make up to two passes. Changing one value can change the default of another setting that the file omits, and the
+	// second pass corrects that setting.
+	for range 2 {
 		says := s.Next(chain, 0)
 		next, err := s.with(func(e *policyfile.Editor, _ *policy.Document) error {
 			e.CatchUp(&says, chain.Current())
@@ -139,8 +141,8 @@ func (s source) canCatchUp(chain policy.Chain) bool {
 	return ok
 }
 
-// changesTo lists how this policy.yaml differs from the signed revision doc. It ignores the fields that exist only in
-// signed revisions, Expires and Pins.
+// changesTo lists the differences between this policy.yaml and doc, which is a signed revision. It ignores doc.Expires
+// and doc.Pins, because those fields are only filled in when a revision is signed.
 func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
 	next := s.Next(chain, doc.Expires)
 	return policyfile.Difference(&doc, &next)

@@ -19,8 +19,11 @@ import (
 
 // statusJSON is what policy status prints with --json.
 type statusJSON struct {
-	File    string              `json:"file"`
-	State   string              `json:"state"`            // in-force, expired, waiting, announced, outdated or changed
+	File string `json:"file"`
+	// State says what the file matches: the current revision ("in-force" or "expired"), a revision that needs more
+	// signatures ("waiting"), one that takes effect after a delay ("announced"), an older one ("outdated"), or none
+	// ("changed").
+	State   string              `json:"state"`
 	Matches uint64              `json:"matches,omitzero"` // the revision that is equivalent to the file
 	Policy  statement.PolicyRef `json:"policy"`           // the newest revision
 	Expires statement.Time      `json:"expires"`

@@ -47,8 +47,9 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	}
 
 	why := "the brokers cannot tell the term of revision %d"
-	// If the period is known here, it was an hour or less. That was probably a typo, such as 3m (minutes) for three
-	// months. Do not reuse it, or the policy would expire again at once.
+	// If we get here with a known term, the current revision was valid for an hour or less. That was probably a typo,
+	// such as 3m (minutes) for three months. Do not reuse that term, or the new revision would expire almost at once
+	// too.
 	if known {
 		why = "revision %d was valid for at most an hour"
 	}
@@ -58,17 +59,18 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	return term
 }
 
-// warnOfChangedTerm warns if a new revision expires earlier than the current one. It also warns if a custom validity
-// period would go back to the default. That happens if the file has no "expires" setting, as in the output of policy
-// show.
+// warnOfChangedTerm warns about two changes to how long the policy is valid. One is that the new revision expires
+// earlier than the current one. The other is that a custom validity period is reset to the default, because the file
+// has no "expires" setting. Files written by "policy show" lack that setting.
 func (j joined) warnOfChangedTerm(ctx context.Context, env *cli.Env, r revision, term statement.Seconds) {
 	if r.doc.Revision == 1 {
 		return
 	}
 	before := r.before.Current()
 	if c := j.connection(); c != nil && term == policyfile.Lifetime && c.Chain().Ref() == r.before.Ref() {
-		// Do not warn if the current period seems up to a week shorter than the default. It is counted from when the
-		// brokers received the revision, and collecting the signatures may have taken days.
+		// Warn if the current revision's validity period differs from the default, but allow it to be up to a week
+		// shorter. We measure the period from when the brokers received the revision, so it looks too short if
+		// collecting the signatures took days.
 		if was, known := currentTerm(ctx, c); known && was > 0 && (was > term || was < term-7*statement.Day) {
 			env.Term.Warn("warning: this changes the policy's term from %s to %s; to keep it, write in policy.yaml: "+
 				"expires: %[1]s", days(was), days(term))

@@ -16,7 +16,9 @@ func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.
 	const searched = 50 // Limit how many revisions are searched, because each comparison reads the whole policy.
 	keepsLabels := maps.EqualFunc(next.LabelsByHost(), chain.Current().LabelsByHost(), maps.Equal)
 	keepsAddresses := maps.EqualFunc(next.HostAddresses, chain.Current().HostAddresses, slices.Equal)
-	next.Expires = 0 // policy.yaml has no expiry date, version or pins, so ignore them
+	// Leave the next three fields out of the comparison. They are filled in when a revision is signed, and do not come
+	// from policy.yaml.
+	next.Expires = 0
 	next.V = 0
 	next.Pins = nil
 
@@ -30,8 +32,8 @@ func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.
 			continue
 		}
 
-		// If the draft has the current host labels, leave labels out of the comparison. A file without a host_labels
-		// section always gets the current labels, however old the file is.
+		// If the draft has the current host labels, leave labels out of the comparison. They say nothing about the
+		// draft's age, because even a very old file inherits the current labels if it has no host_labels section.
 		if keepsLabels {
 			next.HostLabels = doc.HostLabels
 		}
@@ -64,9 +66,12 @@ func usersOnlyIn(doc, other *policy.Document) (count int) {
 func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	base, _ := nearestRevision(chain, *next)
 	current := *chain.Current()
-	current.Expires = 0 // every revision changes the expiry date
-	current.Pins = nil  // a later revision cannot undo Pins by leaving them out
-	current.Stops = ""  // Stops only names a cancelled revision, and is not a setting
+	// Clear three fields that must not be reported as undone changes. Expires differs in every revision. Pins lists the
+	// hosts that former operators enrolled, and stays in force even if later revisions omit it. Stops only names a
+	// cancelled revision, and is not a setting.
+	current.Expires = 0
+	current.Pins = nil
+	current.Stops = ""
 	for _, change := range cli.Without(policyfile.Difference(base, &current), policyfile.Difference(base, next)...) {
 		env.Term.Warn("this overrides a change made after revision %d: %s", base.Revision, change)
 	}

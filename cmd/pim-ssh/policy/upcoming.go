@@ -12,7 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Upcoming is a revision that waits for signatures, or for its delay.
+// Upcoming is a revision that has not taken effect yet. Either it needs more signatures, or it is fully signed and the
+// waiting period that the policy requires is not over.
 type Upcoming struct {
 	Revision uint64
 	Proposal *client.Proposal // nil if the revision has all its signatures

@@ -38,9 +38,9 @@ func (r revision) timing(asCustodian bool) []string {
 	return []string{"as soon as it is published"}
 }
 
-// checkTiming looks for problems with the delay between publishing a revision and its taking effect. It refuses a
-// revision that would expire before it takes effect. It warns if the current policy would expire in the meantime, or if
-// the revision would discard another that is still waiting.
+// checkTiming looks for problems caused by stewards.delay, the time that a published revision must wait before it takes
+// effect. It fails if the new revision would expire during that wait. It warns if the current policy would expire
+// during the wait, or if the new revision would displace one that is already waiting.
 func checkTiming(c *cli.Connection, r revision) error {
 	before := r.before.Current()
 	from := c.Clock().Add(before.Stewards.Delay)

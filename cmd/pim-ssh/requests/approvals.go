@@ -47,7 +47,8 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	return broker.CheckApprover(c.Policy(), r.Request, c.Person(), now)
 }
 
-// CheckMayDeny is like CheckMayDecide, but also allows anyone who could revoke the resulting grant.
+// CheckMayDeny returns an error if the user cannot deny a request now. Approvers may deny it, and so may anyone who
+// could revoke the grant if the request were approved.
 func CheckMayDeny(c *cli.Connection, r client.Request) error {
 	mayRevoke := r.Person != c.Person() && broker.MayRevoke(c.Policy(), c.Person(), r.Role)
 	switch state := r.State(c.Clock()); {

@@ -49,9 +49,9 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 // cancelByID cancels the user's request or grant. A user must always be able to give up access, so it goes ahead even
 // if the request that the broker returns cannot be verified. That case needs the full ID instead of a prefix.
 func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlags) error {
-	// With --wait, an ID that starts with g- always counts as a grant, so that we wait for the hosts to confirm its
-	// end. Otherwise a dishonest broker could claim that the request is still pending, and we would report success
-	// without waiting.
+	// If the user passed --wait and a grant ID (g-…), assume that the request was granted, whatever the broker says.
+	// Otherwise a dishonest broker could claim that the request is still pending. We would then report success without
+	// waiting for the hosts to confirm that the grant has ended.
 	granted := flags.wait != nil && strings.HasPrefix(id, "g-")
 
 	r, err := c.Find(ctx, id)
@@ -74,7 +74,8 @@ func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlag
 	return cancelOwn(ctx, c, stem, granted, flags)
 }
 
-// cancelWithoutID offers to cancel the user's open request or grant, or one of several.
+// cancelWithoutID handles pim-ssh cancel without an argument. If the user has one open request or grant, it offers to
+// cancel that. If they have several, it asks them to choose.
 func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes bool) error {
 	open, err := ownRequests(ctx, c)
 	if err != nil {

@@ -15,9 +15,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// takeID sets up a command that takes one ID and passes it to run(). list() supplies the candidates for shell
-// completion, and for an interactive choice if the ID is omitted. The hint, shown in errors, is a command that lists
-// IDs.
+// takeID configures cmd to accept one request or grant ID, and to pass it to the run callback. The list callback
+// returns the IDs to offer in shell completion, and in a menu if the user gives no ID. The hint is a command that lists
+// IDs, which usage errors suggest.
 func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Context, *cli.Connection) ([]client.Request, error),
 	run func(ctx context.Context, c *cli.Connection, id string) error) {
 	cmd.ValidArgsFunction = cli.CompleteIDs(env, list)

@@ -55,8 +55,11 @@ func completeSubject(env *cli.Env, candidates ...cli.Candidates) cobra.Completio
 	}
 }
 
-// completeScope completes the last item of a scope. Like parseHosts, it never mixes hosts and labels, and it offers only
-// labels that still match a host together with the earlier ones.
+// completeScope returns shell completions for the part of ROLE@SCOPE after the @, which is a comma-separated list of
+// host names or labels. It completes the last item.
+//
+// Like parseHosts, it never mixes host names and labels. It offers a label only if some host has both that label and
+// those already typed.
 func completeScope(ctx context.Context, c *cli.Connection, name statement.RoleName, typed string) (scopes []string) {
 	role, known := c.Policy().Roles[name]
 	before := typed[:strings.LastIndexByte(typed, ',')+1]

@@ -125,8 +125,8 @@ func readHostRequest(ctx context.Context, c *cli.Connection,
 	return asked, hosts, err
 }
 
-// VerifyHostRequest checks that a report has this code, names the user's own account, and was signed recently by an
-// enrolled host.
+// VerifyHostRequest verifies a host's report that someone ran pim-ssh sudo there. The report must contain the given
+// confirmation code, name the user's own account, and have been signed recently by an enrolled host.
 func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.AskCode,
 	hosts map[statement.HostName]client.Host) (hostRequest, error) {
 	const hint = "do not confirm it; tell an operator"
@@ -157,8 +157,8 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	return hostRequest{report}, nil
 }
 
-// isOwnAccount reports whether the named account is the user's own. Like the brokers, it ignores case for SSO users,
-// whose account claim may be capitalised differently from the account on a host.
+// isOwnAccount reports whether the named account is the user's own. For SSO users it ignores case, as the brokers do,
+// because the identity provider may report "Alice" for the account that a host calls "alice".
 func isOwnAccount(person statement.Person, own, named statement.Account) bool {
 	return own == named || (person.FromDirectory() && own.Folded() == named.Folded())
 }
@@ -184,8 +184,8 @@ func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 // commandLine formats the command for approvers.
 func (r hostRequest) commandLine() string { return fmt.Sprintf("sudo -u %s %s", r.Asked.As, r.Command) }
 
-// confirmTyped shows what was typed on the host, and asks whether this user typed it. It returns the reason for the
-// request.
+// confirmTyped shows the command that someone ran with pim-ssh sudo on the host, and asks the user to confirm that it
+// was them. It returns the reason to put in the request, prompting for one if needed.
 func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, body statement.Request, yes bool) (reason string, err error) {
 	card := requestview.DraftCard(ctx, c, body).With([]term.Field{
 		{Label: "command", Weight: term.Notable, Lines: []string{r.commandLine()}, Quoted: true},

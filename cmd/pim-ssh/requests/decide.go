@@ -29,10 +29,11 @@ type Choice struct {
 	Reason  string
 	yes     bool
 
-	Code     string // a TOTP or recovery code; this and the following fields apply only to approve
+	// The remaining fields are used only for approvals.
+	Code     string // a TOTP or recovery code
 	Duration string
 	Hosts    []string
-	valid    string // how long the approval stays valid while other approvals are missing
+	valid    string // the --valid flag: how long this approval stays valid while the request waits for other approvers
 }
 
 // decisionJSON is what approve and deny print with -o json.
@@ -111,7 +112,8 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 
 	r, err := c.Find(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
-		// Replace the brokers' hint, pim-ssh status, which lists only the user's own requests.
+		// Suggest pim-ssh inbox. The brokers' error suggests pim-ssh status, which is no help to an approver, because
+		// it lists only their own requests.
 		return cli.Missing(groupsHint(c, "pim-ssh inbox", allApprovers(c.Policy())), "%v", err)
 	}
 	if err != nil {
@@ -191,8 +193,8 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	return printDecision(ctx, c, r, flags.Verdict, answer)
 }
 
-// newDecision builds an unsigned decision from the user's choice. It refuses more time or other hosts than were
-// requested.
+// newDecision builds an unsigned decision from the user's choice. It fails if the user tries to approve a longer
+// duration than was requested, or a host that was not requested.
 func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	flags Choice) (statement.Decision, error) {
 	decision := statement.Decision{Verdict: flags.Verdict, Reason: flags.Reason}
@@ -214,8 +216,9 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	return decision, err
 }
 
-// narrowHosts checks that the named hosts belong to a request or grant, and returns them. The allowed hosts are given
-// as a list or, if the list is empty, as a filter.
+// narrowHosts returns the hosts that the user named, after checking that a request or grant covers each of them. The
+// "listed" argument holds that request's or grant's hosts. If it is empty, because labels select the hosts, they are
+// looked up with the "covered" filter.
 func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.HostName, covered api.HostFilter,
 	named []string) ([]statement.HostName, error) {
 	if len(listed) > 0 {

@@ -23,7 +23,9 @@ type endJSON struct {
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   broker.GrantID   `json:"grant,omitzero"`
 	How     statement.How    `json:"how"`
-	Index   uint64           `json:"index,omitzero"` // zero if --wait found the grant already ended
+	// Index is the position of the new event in the audit log. It is zero if nothing was submitted, because --wait
+	// found that the grant had already ended.
+	Index uint64 `json:"index,omitzero"`
 
 	// EndedOn lists the hosts that confirmed the end while the command waited.
 	EndedOn    []broker.EndedOn     `json:"ended_on,omitempty"`
@@ -32,7 +34,7 @@ type endJSON struct {
 
 	OtherGrants []broker.GrantID `json:"other_grants,omitempty"` // after a revocation: the user's remaining grants on those hosts
 
-	wasEnded bool // the grant had ended before this command ran
+	wasEnded bool // the grant was already revoked or cancelled before this command tried to end it
 }
 
 func (out *endJSON) addHosts(end reader.End) {
@@ -40,10 +42,12 @@ func (out *endJSON) addHosts(end reader.End) {
 	for _, host := range end.Unconfirmed {
 		out.Unanswered = append(out.Unanswered, host.Host)
 	}
-	out.Unanswered = slices.Compact(out.Unanswered) // two machines may have used the same host name
+	// Remove duplicates. A name is listed twice if two machines have been enrolled under it.
+	out.Unanswered = slices.Compact(out.Unanswered)
 }
 
-// end ends a request or grant together with its open extensions. A withdrawal affects only the request itself.
+// end withdraws a request, or cancels or revokes a grant. Ending a grant also ends its open extensions. Withdrawing a
+// request affects only that request.
 func end(ctx context.Context, c *cli.Connection, how statement.How, id string, flags endFlags) error {
 	timeout, err := flags.timeout()
 	if err != nil {
@@ -62,9 +66,9 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 		return withdraw(ctx, c, stem, related, flags.reason)
 	}
 
-	// With --wait, an ID that starts with g- always counts as a grant, so that we wait for the hosts to confirm its
-	// end. Otherwise a dishonest broker could claim that the request is still pending, and we would report success
-	// without waiting.
+	// If the user passed --wait and a grant ID (g-…), assume that the request was granted, whatever the broker says.
+	// Otherwise a dishonest broker could claim that the request is still pending. We would then report success without
+	// waiting for the hosts to confirm that the grant has ended.
 	mustBeGrant := timeout > 0 && strings.HasPrefix(id, "g-")
 	if how == statement.Revoke && !mustBeGrant && related.last(c.Clock()) == nil {
 		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending {
@@ -86,10 +90,11 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	return err
 }
 
-// grantsToEnd returns the unexpired grants among the one that the user named and its extensions, in order.
+// grantsToEnd returns the grant whose ID the user typed and its extensions, in order, leaving out those that have
+// expired.
 //
-// If there are none, or the brokers' list lacks the named grant, it adds a placeholder with only that grant's ID. The
-// caller then still tries to end the grant.
+// If that leaves nothing, or the typed grant is not in the "related" list from the brokers, it adds a placeholder that
+// has only the typed ID. That way the caller still tries to end that grant.
 func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now statement.Time) (grants []broker.Grant) {
 	for _, r := range related.unexpired(now) {
 		grants = append(grants, *r.Grant)
@@ -103,9 +108,11 @@ func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now state
 	return grants
 }
 
-// submitEnds revokes or cancels a grant and its extensions. Ending a grant also ends its extensions, so the user
-// usually signs only one message. The result describes the first grant that was ended. On error, it holds only the ID
-// of the grant that could not be ended.
+// submitEnds revokes or cancels a grant and its extensions. The user usually signs only one message, because ending a
+// grant automatically ends its extensions.
+//
+// The returned endJSON describes the first grant that was ended. On error, only its Grant field is set, and names the
+// grant that could not be ended.
 func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []broker.Grant, mayBeEnded bool) (endJSON, error) {
 	open := cli.Keep(grants, func(g broker.Grant) bool { return g.Ended == nil })
 	if len(open) == 0 {
@@ -123,7 +130,7 @@ func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, gran
 		body.Grant = string(g.ID)
 		index, earlier, err := submitEnd(ctx, c, body, mayBeEnded)
 		if broker.KindOf(err) == broker.Expired && c.Clock().Add(broker.MaxAhead) >= g.Until && i+1 < len(open) {
-			continue // the grant has just expired, so end its extension instead
+			continue // This grant expired just before we could end it. Go on to the next grant in the list, which is its extension.
 		}
 		if err != nil {
 			return endJSON{Grant: g.ID}, err
@@ -177,8 +184,9 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 
 // submitEnd signs and submits the message that ends a grant, and returns the message's index in the audit log.
 //
-// If mayBeEnded is set, a grant that has already ended is not an error, and the "earlier" result says how it ended.
-// That information comes from the broker and is unverified, so the caller must still check the hosts' reports.
+// If mayBeEnded is set, it is not an error if the grant has already ended. The "earlier" result then says whether it
+// was revoked or cancelled. Only the broker vouches for that, so the caller must still check that the hosts have
+// confirmed the end.
 func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	mayBeEnded bool) (index uint64, earlier statement.How, err error) {
 	if mayBeEnded {
@@ -201,8 +209,9 @@ func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	return 0, "", err
 }
 
-// howEnded returns whether a grant was revoked, or returned by its user. The result is "" if neither happened, or if
-// the grant cannot be read. It is also "" for an expired grant, because access may continue under an extension.
+// howEnded returns statement.Revoke if a grant was revoked, and statement.Return if its user cancelled it. Otherwise,
+// or if the grant cannot be read, it returns "". A grant that merely expired does not count as ended, because access
+// may continue under an extension.
 func howEnded(ctx context.Context, c *cli.Connection, id string) statement.How {
 	var ended *broker.Ended
 	if r, err := c.Grant(ctx, id); err == nil {
@@ -256,15 +265,18 @@ func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How
 	return nil
 }
 
-// explainFailedEnd improves the hint in the error from a failed withdraw, return or revoke. If the user mistook a grant
-// for a pending request, or the other way round, the hint names the right command. If the brokers' hint is to request
-// the access again, which the user does not want, the hint becomes pim-ssh show.
+// explainFailedEnd improves the hint in the error from a failed "withdraw", "return" or "revoke" command.
+//
+// If the user mistook a grant for a pending request, or the other way round, the new hint names the right command. The
+// brokers may also suggest requesting the access again. That is no use to someone who wants to end it, so the new hint
+// suggests pim-ssh show.
 func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How, stem broker.Stem, refusal error) error {
 	if refused, is := errors.AsType[*broker.Error](refusal); is && strings.HasPrefix(refused.Hint, "pim-ssh request ") {
 		return broker.Refusef(refused.Kind, "pim-ssh show "+cli.ShortID(stem.Grant()), "%w", refusal)
 	}
 
-	if how != statement.Withdraw && broker.KindOf(refusal) == broker.Conflict { // the grant had already ended
+	// A conflict means that the grant had already ended. Still warn if some host has not confirmed that.
+	if how != statement.Withdraw && broker.KindOf(refusal) == broker.Conflict {
 		watcher := endWatcher{id: stem.Grant()}
 		if n := watcher.await(ctx, c, hostsTimeout, true); n.Warning != "" {
 			c.Term.Warn("%s", asCancelled(n.Warning))
@@ -313,8 +325,8 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	}
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
 		hint := listHint(how)
-		// An argument without a dash is probably a misspelt user name instead of an ID. Suggest "access list --user
-		// NAME", because that command points out similar names.
+		// IDs contain a dash, so an argument without one is probably a misspelt user name. Suggest "access list --user
+		// NAME", which will tell the user about similar names that do exist.
 		if how == statement.Revoke && !strings.Contains(id, "-") {
 			hint += " --user " + cli.ShellWord(id)
 		}

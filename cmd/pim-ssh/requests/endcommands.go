@@ -11,7 +11,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-// WithdrawCommand is pim-ssh withdraw, which cancel has replaced in the help.
+// WithdrawCommand is pim-ssh withdraw. The command still works, but the help lists pim-ssh cancel instead.
 func WithdrawCommand(env *cli.Env) *cobra.Command {
 	return endCommand(env, statement.Withdraw, &cobra.Command{
 		Use:               "withdraw ID",
@@ -55,7 +55,9 @@ type endFlags struct {
 	noWait bool
 	wait   *string // nil without --wait
 
-	mustSign bool // fail if the grant has already ended, even with --wait
+	// mustSign makes it an error if the grant has already ended. Normally --wait accepts that case, signs nothing, and
+	// just waits for the hosts to confirm the end.
+	mustSign bool
 }
 
 // timeout returns how long the hosts have to confirm the end, and 0 without --wait.

@@ -60,8 +60,8 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 	return true, nil
 }
 
-// stopOrphans withdraws or denies pending requests to extend a grant that is already over. Such requests are left
-// behind when a policy change ends the grant, if the broker cluster runs a rules version older than 9.
+// stopOrphans withdraws or denies pending requests to extend a grant that is already over. Older broker clusters
+// (before rules version 9) leave such requests pending when a policy change ends the grant.
 func stopOrphans(ctx context.Context, c *cli.Connection, how statement.How, related Related, reason string) (hadAny bool, err error) {
 	for _, r := range related.Open(c.Clock()).firsts() {
 		switch {

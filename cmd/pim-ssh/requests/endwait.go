@@ -23,7 +23,9 @@ const (
 	// The pause between polls, per thousand hosts of the grant. Larger grants are polled less often, because each
 	// response lists all their hosts.
 	hostsPause = 100 * time.Millisecond
-	slowPause  = time.Second // added to the polling interval once hostsTimeout has passed
+	// slowPause makes polling less frequent during a long wait. It is added to each pause once the command has waited
+	// for hostsTimeout.
+	slowPause = time.Second
 )
 
 // ErrUnconfirmed is wrapped by the error of End if the grant was ended, but some host has not confirmed that.
@@ -36,7 +38,9 @@ type revocationJSON struct {
 	Hosts       int                   `json:"hosts"`
 	Confirmed   int                   `json:"confirmed"`
 	Unconfirmed []api.UnconfirmedHost `json:"unconfirmed"`
-	Verdict     verdict.Verdict       `json:"verdict,omitzero"` // absent if the state is unknown
+	// Verdict says whether the hosts' signed reports prove that the grant has ended everywhere. It is omitted if State
+	// is "unknown".
+	Verdict verdict.Verdict `json:"verdict,omitzero"`
 }
 
 // endUnknown is the JSON state when the hosts' confirmations could not be read.
@@ -58,7 +62,8 @@ type endWatcher struct {
 	grant   *broker.Grant        // nil unless the grant has been verified
 	reports *reader.GrantReports // nil until the grant has been read
 
-	user  statement.Person // The grant's user and hosts are set even if the grant is unverified.
+	// The grant's user and hosts. Unlike the grant field, these are also set for a grant that could not be verified.
+	user  statement.Person
 	hosts []statement.HostName
 }
 
@@ -98,13 +103,15 @@ func (w *endWatcher) describe(ctx context.Context, c *cli.Connection) string {
 	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, cli.ShortScope(g.Hosts, g.Labels))
 }
 
-// read returns which hosts have confirmed the end so far. It may return a partial result together with an error.
+// read checks once which hosts have confirmed that the grant has ended. Even with an error, it may return the
+// confirmations that it could read.
 func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (*reader.End, error) {
 	if err := w.readGrant(ctx, c); err != nil {
 		return nil, err
 	}
-	// ReadEnd needs no confirmation from hosts that enrolled after the given end time. We cannot verify the end time
-	// that the broker reports, so pass broker.Never to make every host confirm.
+	// ReadEnd takes the time at which the grant ended, and expects no confirmation from hosts that enrolled later. We
+	// know that time only from the broker, which could lie. So pass broker.Never, which makes every host have to
+	// confirm.
 	end, err := w.reports.ReadEnd(ctx, broker.Never)
 	if end == nil {
 		return nil, cmp.Or(err, requestview.ErrNoEarlyEnd)
@@ -142,9 +149,11 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 	}
 }
 
-// awaitAll waits for hosts to confirm the end of this grant, and then of each other grant in the list, such as its
-// extensions. Hosts end and confirm each grant separately. It returns the result for the first grant that stays
-// unconfirmed, or this grant's result if all are confirmed.
+// awaitAll waits for hosts to confirm the end of w's grant, and then the end of each other grant in the list. Those are
+// typically extensions, which hosts end and confirm separately.
+//
+// It returns the result for the first grant whose end stays unconfirmed. If all are confirmed, it returns the result
+// for w's grant.
 func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []broker.Grant, timeout time.Duration,
 	once bool) requestview.Confirmation {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -174,7 +183,8 @@ func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duratio
 	return &broker.Error{Msg: n.Warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Hint: again})}
 }
 
-// printProgress prints which hosts have confirmed, and what is known of each host that has not.
+// printProgress prints which hosts have confirmed that the grant has ended. For the other hosts it prints a likely
+// cause, such as how long they have been out of contact.
 func (w *endWatcher) printProgress(c *cli.Connection, end reader.End) {
 	if by := requestview.ConfirmedBy(end); by != "" {
 		c.Term.Info("confirmed by %s; %s", by, w.closedText(end.EndedOn))
@@ -203,8 +213,8 @@ func (w *endWatcher) printProgress(c *cli.Connection, end reader.End) {
 }
 
 func (w *endWatcher) closedText(ends []broker.EndedOn) string {
-	// Give no number of sessions for an extension. The hosts' count would miss the sessions that began under the
-	// original grant.
+	// If the grant is an extension, do not say how many sessions were ended. The number would be too low, because the
+	// hosts do not count the sessions that began under the original grant.
 	if w.grant != nil && w.grant.Extends != "" {
 		return "its sessions there have ended"
 	}

@@ -31,7 +31,7 @@ import (
 type explanation struct {
 	What     string           `json:"what"` // what is being explained: a role such as "db-admin@db1", an ID, a host, or "refusal"
 	Person   statement.Person `json:"person"`
-	Lines    []string         `json:"says"`  // a summary of the role, host, request or grant
+	Lines    []string         `json:"says"`  // the opening lines of the explanation, which summarise the role, host, request or grant
 	Problems []string         `json:"stops"` // what blocks access; empty if nothing does
 	// The rules of the role being explained; when explaining a host, one entry for each role that covers the host.
 	Rules       []policyfile.Rule `json:"rules"`
@@ -42,15 +42,17 @@ type explanation struct {
 	// What a compromised identity provider could do with the roles being explained.
 	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
 
-	// If set, title replaces What in the heading. The heading appends the user's name, which would appear twice if What
-	// contains it too.
+	// If set, title is shown in the heading instead of the What field. It is for cases where What contains the user's
+	// name, because the heading adds that name too and would show it twice.
 	title string
 }
 
 // asker is the user whose access is being explained.
 type asker struct {
 	statement.Person
-	supposed bool          // the user's SSO session is hypothetical, because of --user or --group
+	// If supposed is true, this is a "what if" question, asked with --user or --group. The explanation then assumes an
+	// SSO session instead of using the real one.
+	supposed bool
 	groups   []policy.Name // the groups to assume for the hypothetical SSO session
 }
 
@@ -228,11 +230,15 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	return e, nil
 }
 
-// addOwnGrants adds the user's active and scheduled grants of a role on the hosts in question, and how to use them. If
-// active grants cover all the named hosts, it drops the command that requests the role.
+// addOwnGrants adds to the explanation the user's active and scheduled grants of a role on the hosts in "where", with
+// the commands for using them.
+//
+// The request argument is the suggested command for requesting the role. That suggestion is removed if active grants
+// already cover all the named hosts.
 func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope,
 	request string) {
-	views, _ := cli.Read(ctx, c, (*api.Client).AllOwnRequests) // on error, explain only the rules
+	// Ignore the error. The explanation then shows the role's rules without the user's grants.
+	views, _ := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	var lines, next []string
 	uncovered := slices.Clone(where.Names)
 	for _, view := range views {
@@ -282,7 +288,8 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 		return false
 	}
 
-	blocks, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects) // on error, explain only the rules
+	// Ignore the error. The explanation then shows the role's rules without mentioning any block.
+	blocks, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
 	for _, b := range blocks {
 		if b.Of == q.Person && (!isMachine || b.Subject == "") {
 			e.Problems = append(e.Problems, fmt.Sprintf("%s blocked %s (unverified)", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))
@@ -309,7 +316,9 @@ func signingInMayHelp(q policyfile.Query) bool {
 func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host statement.HostName,
 	hosts client.FoundHosts) policyfile.Query {
 	if hosts.Enrolled == 0 && c.Policy().SignInOf(c.Person()).ProvidersWord() {
-		host = "" // brokers hide hosts from an SSO user without access, so the host cannot be checked
+		// The brokers show no hosts to an SSO user who has no access. We then know nothing about this host, so explain
+		// the role for any host.
+		host = ""
 	}
 	known, enrolled := hosts.Hosts[host]
 	q := policyfile.Query{Policy: c.Policy(), Name: name, Person: who.Person, Host: host, Enrolled: enrolled,
@@ -320,7 +329,8 @@ func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host st
 	return q
 }
 
-// addRules adds a role's rules, and notes which of them block the user and which only brokers check.
+// addRules adds a role's rules to the explanation. Rules that block the user are also listed in e.Problems. Rules that
+// only the brokers can check are also listed in e.OnlyBrokers.
 func (e *explanation) addRules(q policyfile.Query) {
 	e.Rules = q.Rules()
 	e.Exposure = policyfile.Exposures(q.Policy, q.Name, statement.TimeOf(q.Now))
@@ -364,8 +374,8 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 			c.Time(r.Grant.Until))}
 		e.Problems = append(whyEnded(c, r), whyUnusable(ctx, c, r)...)
 		e.Next = nextForGrant(ctx, c, r, now)
-		// Look for missing hosts only if the request names its hosts. For a request by label we fetched just one host,
-		// so all the others would seem to be missing.
+		// Report hosts that are no longer enrolled, unless the request selects hosts by label. For such a request, the
+		// code above fetched only one host, so all the others would wrongly seem to be gone.
 		if len(r.Labels) == 0 {
 			e.addMissingHosts(c.Env, *r.Grant, hosts)
 		}
@@ -387,7 +397,8 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 // addMissingHosts reports the grant's hosts that are no longer enrolled, and drops the suggested ssh commands for them.
 func (e *explanation) addMissingHosts(env *cli.Env, g broker.Grant, found client.FoundHosts) {
 	for _, name := range g.Hosts {
-		// A host count of zero proves nothing, because brokers hide all hosts from some users.
+		// Skip hosts that are still enrolled. Also skip the check if the brokers report no enrolled hosts at all,
+		// because they may just be hiding the hosts from this user.
 		if _, isEnrolled := found.Hosts[name]; isEnrolled || found.Enrolled == 0 {
 			continue
 		}
@@ -397,8 +408,8 @@ func (e *explanation) addMissingHosts(env *cli.Env, g broker.Grant, found client
 	}
 }
 
-// whyEnded says how a grant was ended early. If it was not, but the current policy would refuse the grant, whyEnded
-// gives the reason for that.
+// whyEnded explains why a grant no longer works: either it was ended early, or the current policy would not allow it.
+// It returns nil if neither is the case.
 func whyEnded(c *cli.Connection, r client.Request) []string {
 	if r.Grant.Ended != nil {
 		return requestview.EndedText(c, r)
@@ -468,7 +479,8 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker) (explanat
 	return e, nil
 }
 
-// explainHost lists the roles that reach a host, who is eligible for each, and which of them the user may request.
+// explainHost lists the roles that give access to a host. For each role, it says who is eligible, and whether this user
+// may request it.
 func explainHost(c *cli.Connection, name statement.HostName, who asker,
 	hosts client.FoundHosts) explanation {
 	doc := c.Policy()

@@ -103,8 +103,9 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	return finishDraft(ctx, c, body, hosts, flags)
 }
 
-// findLastGrant returns the grant to extend. Among the given grant and its extensions, it picks the last to expire that
-// covers the hosts. Extending an earlier grant would overlap time that is already granted.
+// findLastGrant returns the grant that a new extension should follow. It looks at the grant with the given ID and its
+// existing extensions, preferring those that cover the hosts in "only". It picks the one that expires last, because
+// extending an earlier one would request time that is already granted.
 func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []string) (client.Request, Related, error) {
 	var related Related
 	typed, err := c.Find(ctx, id)
@@ -142,10 +143,11 @@ func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request
 	}
 }
 
-// extendNotice is how long before a grant expires that pim-ssh status starts to suggest extending it.
+// pim-ssh status suggests extending a grant that expires within extendNotice.
 const extendNotice statement.Seconds = 30 * 60
 
-// printStartsAndEnds says when waiting grants start, and which active ones end soon.
+// printStartsAndEnds prints the start time of each scheduled request or grant. It also points out active grants that
+// expire soon, with the command to extend them.
 func printStartsAndEnds(c *cli.Connection, open Related) {
 	now := c.Clock()
 	for _, r := range open {

@@ -76,7 +76,8 @@ func (p Past) Page(ctx context.Context, c *cli.Connection, r client.Request) req
 	return requestview.NewPage(requestview.Summarise(c, r), card, confirmation)
 }
 
-// With merges the past requests with those that brokers still hold, without duplicates and newest first.
+// With returns the past requests together with held, the user's current and recent requests (see Own). The result is
+// sorted newest first, and has no duplicates.
 func (p Past) With(held []client.Request) []client.Request {
 	all := slices.Concat(held, p.Requests)
 	slices.SortStableFunc(all, func(a, b client.Request) int {
@@ -85,7 +86,8 @@ func (p Past) With(held []client.Request) []client.Request {
 	return slices.CompactFunc(all, func(a, b client.Request) bool { return a.Hash == b.Hash })
 }
 
-// HistoryEntry is one of the user's own requests. Its status takes account of hosts that have not confirmed its end.
+// HistoryEntry is one of the user's own requests. If its grant ended early and some host has not confirmed that yet,
+// the summary's Status is Unconfirmed.
 type HistoryEntry struct {
 	requestview.Summary
 	Request client.Request
@@ -113,7 +115,7 @@ func (p Past) History(ctx context.Context, c *cli.Connection) (all []HistoryEntr
 	return all, nil
 }
 
-// listHistory is status --history.
+// listHistory prints the user's past and current requests, for pim-ssh status --history.
 func listHistory(ctx context.Context, c *cli.Connection) error {
 	past, err := ReadPast(ctx, c)
 	if err != nil {

@@ -46,14 +46,18 @@ func InboxCommand(env *cli.Env) *cobra.Command {
 
 // Item is a request, review or task in the user's inbox.
 type Item struct {
-	Key  string   // unique in the inbox; for a review, the grant's ID or the session's hash
-	Row  []string // one value for each column of inboxHeader
-	Task string   // the description of a task, which is printed instead of a table row
+	Key string   // unique in the inbox; for a review, the grant's ID or the session's hash
+	Row []string // one value for each column of inboxHeader
+	// Task describes something for the user to do, such as "the eligibility review of db-admin is open". If set, it is
+	// printed instead of Row.
+	Task string
 	json any
 	Next string // a hint with the command that handles the item
 
-	at   statement.Time // when the item arrived, for the ASKED column; if zero, that column shows its text from Row
-	tone term.Tone      // the colour of the ROLE column
+	// The time at which the item arrived, which is shown in the ASKED column. If the time is zero, the text in Row is
+	// shown instead.
+	at   statement.Time
+	tone term.Tone // the colour of the ROLE column
 
 	isEarly bool // the item is a review that cannot be signed yet, because the access has not ended
 
@@ -83,8 +87,9 @@ func (item Item) cells(c *cli.Connection) []term.Cell {
 	return cells
 }
 
-// printNotes prints the item's notes, which the table omits on a terminal. They are printed as results, so --quiet does
-// not hide them.
+// printNotes prints remarks about the item, such as "extension", below the table. Only a terminal needs this, because
+// piped output has the remarks inside the table. It uses t.Result instead of t.Info, so that --quiet does not hide
+// them.
 func (item Item) printNotes(t *term.Terminal) {
 	if t.Columns() == 0 {
 		return
@@ -98,7 +103,8 @@ const reviewHint = "check what was done, then run: pim-ssh access review ID --wh
 
 var inboxHeader = []string{"ID", "WHO", "ROLE", "HOSTS", "FOR", "ASKED", "WHY"}
 
-// reviewJSON and renewalJSON are what `inbox -o json` prints beside requests.
+// reviewJSON is what `inbox -o json` prints for an emergency grant that needs a review. renewalJSON is what it prints
+// for a user's request to stay eligible for longer.
 type reviewJSON struct {
 	Review broker.GrantID     `json:"review"`
 	Person statement.Person   `json:"person"`
@@ -215,8 +221,8 @@ func (in Inbox) printNew(c *cli.Connection, printed map[string]bool) error {
 	return nil
 }
 
-// printAlone prints a single item without the table's header. Tasks have no ID, so they go to stderr: scripts expect
-// each line of stdout to start with an ID.
+// printAlone prints a single item without the table's header. An item that is a task (see Item.Task) goes to stderr,
+// because it has no ID, and scripts expect each line of stdout to start with one.
 func (item Item) printAlone(t *term.Terminal) {
 	if item.Task != "" {
 		t.Warn("%s; run: %s", item.Task, item.Next)
@@ -250,7 +256,8 @@ func HasInbox(c *cli.Connection) bool {
 	return doc.Steward(c.Person()) || checkInboxSession(c) != nil
 }
 
-// DueReviews counts the reviews that can be signed now.
+// DueReviews counts the emergency grants and break-glass sessions that the user can review now. Access cannot be
+// reviewed until it has ended.
 func (in Inbox) DueReviews() int {
 	return len(cli.Keep(in.Reviews, func(review Item) bool { return !review.isEarly }))
 }
@@ -293,7 +300,7 @@ func (in Inbox) Warn(c *cli.Connection) {
 	}
 }
 
-// Requests lists the requests for a web page.
+// Requests returns summaries of the requests in the inbox, for display on a web page.
 func (in Inbox) Requests(c *cli.Connection) Listed {
 	l := Listed{Skipped: in.skipped}
 	for _, r := range in.requests {

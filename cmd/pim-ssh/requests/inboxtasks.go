@@ -22,14 +22,15 @@ type taskJSON struct {
 	Command string `json:"command"`
 }
 
-// item returns the task as an inbox item. The occasion, such as a due date, tells repeats of the same task apart. It
-// goes into the item's key, because inbox --watch prints each key only once.
+// item converts the task to an inbox item. The occasion argument, such as a due date, becomes part of the item's key.
+// "inbox --watch" prints each key only once, so without it, a task that comes up again later would not be printed
+// again.
 func (t taskJSON) item(occasion any, text string) Item {
 	return Item{Key: fmt.Sprint(t, occasion), json: t, Task: text, Next: t.Command}
 }
 
-// accessReviewItems returns the access reviews that the user can answer. A steward also gets the removals that are not
-// in the policy yet.
+// accessReviewItems returns a task for each open access review in which the user should decide who stays eligible for a
+// role. A steward also gets a task if a review has decided to remove a user whom the policy still lists as eligible.
 func accessReviewItems(ctx context.Context, c *cli.Connection) (items []Item, _ error) {
 	doc := c.Policy()
 	isSteward := doc.Steward(c.Person())

@@ -38,18 +38,23 @@ type requestJSON struct {
 	// The requester's earlier use of the role, for approvers; set only by pim-ssh show.
 	Earlier *reader.Earlier `json:"earlier,omitzero"`
 
-	Asker *requestview.RequesterJSON `json:"asker,omitzero"` // set if the policy has identity providers
+	// Asker says how the requester was authenticated. It is set only if the deployment uses identity providers.
+	Asker *requestview.RequesterJSON `json:"asker,omitzero"`
 	// Unverified lists the users whose decisions are left out of Decisions, because their SSO tokens cannot be verified
 	// here.
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
 
-	Activity        []hosts.Activity `json:"activity,omitempty"`        // set only by pim-ssh show
-	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"` // set only by pim-ssh show, for a granted request
-	// The unverified reason for a revocation; set only by pim-ssh show.
+	// Activity lists what hosts reported under the grant, such as logins and sudo commands. ActivityVerdict says how
+	// far that list could be verified. Only pim-ssh show sets them, and only for a granted request.
+	Activity        []hosts.Activity `json:"activity,omitempty"`
+	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"`
+	// EndedWhy is the reason for which the grant was revoked, as the brokers report it (unverified). Only pim-ssh show
+	// sets it.
 	EndedWhy string `json:"ended_why,omitzero"`
 
-	Revocation *revocationJSON   `json:"revocation,omitzero"` // set only by pim-ssh show, if the grant ended early
-	Continues  *continuationJSON `json:"continues,omitzero"`  // set only by pim-ssh show
+	Revocation *revocationJSON `json:"revocation,omitzero"` // set only by pim-ssh show, if the grant ended early
+	// Continues names another grant, such as an extension, under which the access goes on. Only pim-ssh show sets it.
+	Continues *continuationJSON `json:"continues,omitzero"`
 }
 
 // signedDecisionJSON is a verified decision.
@@ -74,17 +79,21 @@ type grantJSON struct {
 	Phase    broker.Phase        `json:"phase"`
 	EndedBy  statement.Person    `json:"ended_by"` // empty if nobody ended the grant, or if unknown
 	EndedOn  []broker.EndedOn    `json:"ended_on,omitempty"`
-	Activity []hosts.Activity    `json:"activity,omitempty"` // set only by pim-ssh show
+	// Activity lists what hosts reported under the grant, such as logins and sudo commands. Only pim-ssh show sets it.
+	Activity []hosts.Activity `json:"activity,omitempty"`
 
-	ActivityVerdict verdict.Verdict `json:"activity_verdict,omitzero"` // set only by pim-ssh show
+	ActivityVerdict verdict.Verdict `json:"activity_verdict,omitzero"` // how far Activity could be verified; set only by pim-ssh show
 
-	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // the holder's SSO session
-	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // the user whose SSO session limits the grant's duration
-	EndedWhy   string           `json:"ended_why,omitzero"`    // the unverified reason for a revocation; set only by pim-ssh show
-	Revocation *revocationJSON  `json:"revocation,omitzero"`   // set if the grant ended early
+	SignIn *policy.SignIn `json:"sign_in,omitzero"` // the holder's SSO session
+	// CutShortBy is set if the grant is shorter than requested because an SSO session expires first. It names the
+	// requester or approver who has that session.
+	CutShortBy statement.Person `json:"cut_short_by,omitzero"`
+	EndedWhy   string           `json:"ended_why,omitzero"`  // the unverified reason for a revocation; set only by pim-ssh show
+	Revocation *revocationJSON  `json:"revocation,omitzero"` // set if the grant ended early
 
-	Extends   broker.GrantID    `json:"extends,omitzero"`
-	Continues *continuationJSON `json:"continues,omitzero"` // set only by pim-ssh show
+	Extends broker.GrantID `json:"extends,omitzero"`
+	// Continues names another grant, such as an extension, under which the access goes on. Only pim-ssh show sets it.
+	Continues *continuationJSON `json:"continues,omitzero"`
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {

@@ -20,7 +20,7 @@ import (
 // The checks in this file report early what a broker would refuse, so that users do not submit requests in vain.
 // Brokers and hosts still check everything themselves.
 
-// eligibilityNotice is how long before a temporary eligibility expires that commands start to warn the user.
+// Commands warn the user if their eligibility for a role expires within eligibilityNotice.
 const eligibilityNotice = 14 * statement.Day
 
 // CheckEligible returns an error if a role does not exist, or the user is not eligible for it.
@@ -95,7 +95,8 @@ func checkLimits(c *cli.Connection, body statement.Request, hosts map[statement.
 	return checkEligibleOnHosts(c, body, hosts)
 }
 
-// checkEligibleOnHosts refuses a request if the user is not eligible on one of its hosts when the grant would start.
+// checkEligibleOnHosts fails unless the user is eligible for the role on every requested host. Eligibility can be
+// limited to certain dates, so it is checked for the time at which the grant would start.
 func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[statement.HostName]client.Host) error {
 	from := body.EarliestStart()
 	entries := c.Policy().EligibilityOf(c.Person(), body.Role)

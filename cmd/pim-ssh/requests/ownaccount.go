@@ -15,7 +15,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// printOwnAccountNotes explains how a role depends on or affects the user's own account on hosts.
+// printOwnAccountNotes tells the user about two surprises with their personal Unix account. If the role adds them to a
+// Unix group, sessions that they start with that group end with the grant. If the role gives no login, they must
+// already have an account on the host.
 func printOwnAccountNotes(c *cli.Connection, r client.Request) {
 	role := r.Under.Roles[r.Role]
 	if r.Extends != "" || r.Admin != "" {
@@ -30,8 +32,8 @@ func printOwnAccountNotes(c *cli.Connection, r client.Request) {
 	}
 }
 
-// whyUnusable returns the problems that hosts have reported with the account or groups of an active grant. It ignores a
-// host's problem if a session has started there since.
+// whyUnusable returns the errors that hosts reported while setting up the Unix account or groups for an active grant.
+// It leaves out a host's error if a session started on that host afterwards.
 func whyUnusable(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	if r.Grant.Phase(c.Clock()) != broker.PhaseActive {
 		return nil

@@ -51,7 +51,7 @@ func PipelineCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// pipelineArgs allows one role, and after -- a command.
+// pipelineArgs checks that the arguments have the form ROLE[@SCOPE] [-- COMMAND...].
 func pipelineArgs(cmd *cobra.Command, args []string) error {
 	const help = "pim-ssh access pipeline --help"
 	if dash := cmd.ArgsLenAtDash(); dash > 0 {

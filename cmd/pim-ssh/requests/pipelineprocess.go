@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// PipelineCleanupTime is how long pipeline may take after a signal to stop its command and give up its access.
+	// PipelineCleanupTime is how long "pim-ssh access pipeline" may keep running after a signal. It needs that time to
+	// stop the job's command and cancel its request or grant.
 	PipelineCleanupTime = 30 * time.Second
 
 	// stopTimeout is how long the command has between SIGTERM and SIGKILL. GitHub kills a cancelled step after 10 s.

@@ -140,7 +140,8 @@ func askFor(ctx context.Context, c *cli.Connection, format string, args ...any) 
 	return answer, err
 }
 
-// shortSubject is ROLE@SCOPE, with many hosts counted instead of listed.
+// shortSubject formats a request's role and hosts, as in "db-admin@db1". If there are many hosts, it gives only their
+// number, as in "db-admin on 40 hosts".
 func shortSubject(r statement.Request) string {
 	if len(r.Hosts) > cli.FewHosts {
 		return fmt.Sprintf("%s on %d hosts", r.Role, len(r.Hosts))

@@ -19,8 +19,8 @@ import (
 // the one that it extends.
 type Related []client.Request
 
-// ReadRelated returns a request together with those that it extends or is extended by. It returns nil if there are no
-// others. Errors become warnings.
+// ReadRelated returns the original request and all its extensions, given the ID (stem) of any of them. It returns nil
+// if there are no extensions. Errors are printed as warnings.
 func ReadRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) Related {
 	related, err := readRelated(ctx, c, stem)
 	if err != nil {
@@ -43,8 +43,9 @@ func readRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) (Rela
 	byStem := map[broker.Stem]api.RequestView{}
 	extends := map[broker.Stem]broker.Stem{}
 	for _, view := range views {
-		// Record which grant each request extends. A broker cannot forge these links: a request's stem (its ID without
-		// r- or g-) comes from its hash, so altering the Extends field would change the stem.
+		// Record which grant each request extends. This is safe although the request is not verified yet. The map key
+		// (the "stem", an ID without r- or g-) is computed from the request's hash, so a request whose Extends field a
+		// broker has altered would get a different key.
 		var body statement.Request
 		if statement.DecodeStrict(view.Dossier.Request.Payload, &body) == nil {
 			byStem[view.Dossier.Stem()] = view
@@ -103,9 +104,11 @@ func (all Related) firsts() Related {
 	})
 }
 
-// Current returns what to end when the user cancels or revokes r. Access may continue under an extension after r has
-// expired, so this is the earliest related grant that is still active or scheduled. If there is none, or r is still
-// pending, it returns r.
+// Current returns the request or grant to end when the user cancels or revokes r. That need not be r, because r may
+// have expired while an extension is still running.
+//
+// It picks the earliest related grant that is active or scheduled. If there is none, or r is still pending, it returns
+// r.
 func (all Related) Current(r client.Request, now statement.Time) client.Request {
 	open := all.openGrants(now)
 	if len(open) == 0 || r.State(now) == api.Pending {
@@ -123,8 +126,8 @@ func (all Related) last(now statement.Time) *client.Request {
 	return new(slices.MaxFunc(grants, func(a, b client.Request) int { return cmp.Compare(a.Grant.Until, b.Grant.Until) }))
 }
 
-// continuationJSON says that access continues under another grant, such as an extension of the one being shown. It
-// names the grant that expires last.
+// continuationJSON is added to a grant's JSON if the access goes on under a related grant, such as an extension. If
+// there are several such grants, it describes the one that expires last.
 type continuationJSON struct {
 	Grant broker.GrantID `json:"grant"`
 	Until statement.Time `json:"until"`

@@ -33,12 +33,14 @@ type requestFlags struct {
 	noWait                       bool
 	timeout                      string
 
-	prompts         bool // ask on the terminal for what is missing
-	offersEmergency bool // the request comes from ssh's prompt, and one of the roles on offer there is an emergency role
+	prompts bool // ask on the terminal for what is missing
+	// offersEmergency is true if the user ran plain ssh and chose the role from a menu that also listed an emergency
+	// role.
+	offersEmergency bool
 
 	cleansUp bool // the caller cancels the request after any error
-	// If set, this callback receives the submitted request. The command then does not wait for a decision, and the
-	// caller fetches the certificate.
+	// If filed is set, it is called with the request once that has been submitted, and we return without waiting for a
+	// decision. The caller must then fetch the certificate itself.
 	filed func(client.Request)
 }
 
@@ -260,8 +262,8 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	}
 
 	filing := ctx
-	// Let the submission finish even if ctx is cancelled. Otherwise it could reach the brokers after the caller has
-	// cleaned up.
+	// If the caller will cancel the request after an error, do not let ctx interrupt the submission. An interrupted
+	// submission could still reach the brokers after the caller's cleanup, and the request would stay open.
 	if flags.cleansUp && ctx.Err() == nil {
 		filing = context.WithoutCancel(ctx)
 	}
@@ -269,8 +271,9 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if err != nil {
 		return err
 	}
-	// Fetch the request's expiry time for the JSON output. The brokers may expire a scheduled request earlier than it
-	// says, at the time when the requested access would have ended.
+	// For a scheduled request, ask the brokers when it expires, so that the JSON output is right. That can be earlier
+	// than the expiry time that we signed, because the request also expires when the requested period of access is
+	// over.
 	if r.At != 0 && c.JSON() {
 		if filed, err := c.Find(ctx, string(r.ID())); err == nil {
 			r.Expires = filed.Expires
@@ -282,8 +285,8 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	}
 	printOwnAccountNotes(c, r)
 	hosts.PrintUnready(ctx, c, r.ID())
-	// Warn if the user already has this role. Skip that in a CI job (cleansUp), because jobs share one identity, so the
-	// existing grant would be another job's.
+	// Warn if the user already has a grant for this role. Skip the warning in a CI job, which sets flags.cleansUp. Jobs
+	// share one identity, so the existing grant would belong to another job.
 	if r.Extends == "" && r.Admin == "" && !flags.cleansUp {
 		warnOfRunningGrant(ctx, c, r)
 	}
@@ -357,7 +360,9 @@ func printRequest(c *cli.Connection, r client.Request) error {
 		}
 	}
 
-	isPlainSSH := c.Command == "match" // a user of plain ssh may not know any pim-ssh command
+	// "match" is the command that ssh itself runs. Someone who only uses plain ssh may not know any pim-ssh command, so
+	// always tell them what their approver must run.
+	isPlainSSH := c.Command == "match"
 	if len(r.Needs) > 0 && (isPlainSSH || !c.Term.Short()) {
 		c.Term.Info("to approve it, an approver runs:\n  pim-ssh approve %s", cli.ShortID(r.ID()))
 	}
@@ -367,8 +372,9 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	return nil
 }
 
-// awaitGrant waits for the decision, unless the flags say not to, and puts the certificate where ssh finds it. The
-// request's private key is nil if it is not on this machine.
+// awaitGrant waits until the request is granted, and then fetches the certificate and stores it for ssh. It does not
+// wait if flags.noWait or flags.filed is set. The private argument is the key to be certified, or nil if this machine
+// does not have the request's key.
 func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, private crypto.Signer, flags requestFlags,
 	timeout time.Duration) error {
 	if flags.filed != nil {
@@ -376,7 +382,8 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		return saveKey(c, r, private)
 	}
 
-	// Check for blocked approvers only on a terminal, to spare scripts the extra query.
+	// Warn if so many approvers are blocked that the request cannot be approved. That takes an extra query to the
+	// brokers, so do it only for a user at a terminal, and not for scripts.
 	if len(r.Needs) > 0 && term.IsTerminal(c.Stderr) {
 		if shown, err := c.Find(ctx, string(r.ID())); err == nil && shown.View.ApproversBlocked {
 			c.Term.Warn("warning: too many approvers are blocked to approve this%s; ask a steward (%s)", cli.Unverified,
@@ -423,9 +430,9 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	return printGrant(c, granted, where)
 }
 
-// saveKeyIfOpen saves the request's private key, so that a later command can fetch the certificate, and tells the user
-// how to continue. It does so only if the request can still be granted, because waiting stopped on a timeout, Ctrl-C or
-// a broker outage.
+// saveKeyIfOpen is called when waiting for a decision has failed with the error in reason. After a timeout, Ctrl-C or a
+// broker outage, the request can still be granted. In those cases it saves the request's private key, so that a later
+// command can fetch the certificate, and tells the user how to continue.
 func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private crypto.Signer) error {
 	var late *cli.TimedOut
 	if !errors.As(reason, &late) && !errors.Is(reason, cli.ErrInterrupted) &&
@@ -466,7 +473,8 @@ func printApprovals(c *cli.Connection, r client.Request, printed int) int {
 	return len(r.Decisions)
 }
 
-// printMissing says which approvals are missing, and who may give them later on.
+// printMissing prints which approvals the request still needs. It also lists the fallback approvers, who may approve
+// once the request has waited for some time.
 func printMissing(c *cli.Connection, r client.Request) {
 	if len(r.Needs) > 0 {
 		c.Term.Info("waiting for %s …", requestview.NeedsText(r.Needs))
@@ -476,7 +484,7 @@ func printMissing(c *cli.Connection, r client.Request) {
 	}
 }
 
-// printGrant says until when the grant lasts, and prints the ssh commands that work now.
+// printGrant tells the user when their new grant ends, and prints the ssh commands that it allows.
 func printGrant(c *cli.Connection, r client.Request, where string) error {
 	if c.Term.Short() {
 		// Use the grant's hosts, because approvers may have allowed fewer than were requested.
@@ -485,7 +493,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	}
 	c.Term.Detail("granted %s until %s; certificate in: %s", r.Grant.ID, grantEnd(c, r), where)
 	printGrantTerms(c, r)
-	granted := c.Grants.HostsOf(*r.Grant) // the hosts were saved when the certificate was fetched
+	granted := c.Grants.HostsOf(*r.Grant) // Read the grant's hosts from disk. They were saved when the certificate was fetched.
 	if len(r.Grant.Hosts) == 0 {
 		c.Term.Info("the grant covers %s with %s now, and any that enrol later", cli.Count(len(granted), "host"),
 			cli.Scope(nil, r.Labels))

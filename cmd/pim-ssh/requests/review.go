@@ -45,7 +45,9 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 		Args:              cli.SomeArgs("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, openReviews),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !env.MayAsk() { // report a missing --why before any connection error
+			// If we cannot prompt for a reason, --why is required. Check that before connecting, so that a connection
+			// error does not hide the usage error.
+			if !env.MayAsk() {
 				if _, err := env.AskWhy(cmd.Context(), why, "pim-ssh access review "+args[0]); err != nil {
 					return err
 				}

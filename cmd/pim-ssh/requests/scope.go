@@ -73,8 +73,8 @@ func parseHosts(text string) (roleScope, error) {
 	return s, nil
 }
 
-// filter returns the query for the hosts that the scope selects. Callers need those hosts to build a request, or to
-// explain why the scope is invalid.
+// filter returns a query that asks the brokers for the hosts that the scope selects. Callers put those hosts in the
+// request or, if the scope turns out to be invalid, list some of them in the error.
 func (s roleScope) filter(role policy.Role) api.HostFilter {
 	if len(s.Names) > 0 {
 		return api.HostsNamed(s.Names...)
@@ -86,9 +86,10 @@ func (s roleScope) filter(role policy.Role) api.HostFilter {
 	return filter.Within(role.Hosts)
 }
 
-// Expand returns the sorted names of the role's hosts that the scope selects. An empty scope is valid only if the role
-// has exactly one host, so that omitting it never means all hosts. If the list of found hosts was truncated, it fails
-// rather than return a subset.
+// Expand returns the sorted names of the role's hosts that the scope selects.
+//
+// The user may omit the scope only if the role has exactly one host, so that nobody requests all hosts by accident. If
+// the brokers truncated the list in found, Expand fails instead of returning only some of the hosts.
 func (s roleScope) Expand(name statement.RoleName, role policy.Role, found client.FoundHosts) ([]statement.HostName, error) {
 	reached := requestview.Reached(role, found.Hosts)
 	total := len(reached) + found.Omitted

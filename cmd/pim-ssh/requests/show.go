@@ -59,10 +59,11 @@ type details struct {
 	whyRevoked   string
 }
 
-// readDetails fetches what was done under a request's grant and, if the grant ended early, which hosts have confirmed
-// that. If the grant has many hosts, their confirmations are verified only if verifyHosts is set.
+// readDetails fetches the activity under a request's grant, such as logins and sudo commands. If the grant ended early,
+// it also checks which hosts have confirmed the end. For a grant with many hosts, it verifies those confirmations only
+// if verifyHosts is set.
 //
-// It warns if the brokers contradict the signed messages, or if host reports are missing.
+// It warns if the state that the brokers report contradicts the signed messages, or if reports from hosts are missing.
 func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verifyHosts bool) details {
 	state := r.State(c.Clock())
 	if r.AwaitsBroker {
@@ -99,9 +100,9 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 	return d
 }
 
-// withRelatedEnd handles a grant that is over, and whose extension was then revoked or cancelled. If some host has not
-// confirmed the extension's end, it adds that warning to this grant too. Sessions are listed under the grant in which
-// they began, and they may still be running.
+// withRelatedEnd adds a warning to a grant that is over, if its sessions may still be running under an extension. That
+// is the case if the extension was revoked or cancelled, but some host has not confirmed that. The warning belongs on
+// this grant too, because sessions are listed under the grant in which they began.
 func (d details) withRelatedEnd(ctx context.Context, c *cli.Connection, related Related) details {
 	for _, r := range related.unexpired(c.Clock()) {
 		if d.confirmation.Warning != "" || requestview.IsOpen(d.Request, c.Clock()) || r.Grant.Ended == nil || r.Hash == d.Hash {
@@ -115,7 +116,8 @@ func (d details) withRelatedEnd(ctx context.Context, c *cli.Connection, related 
 	return d
 }
 
-// printInFull prints all details of a request. With --json, it prints the grant instead if id is a grant's ID.
+// printInFull prints all details of a request and its grant. With --json, it prints only one of the two: the grant if
+// id starts with g-, and otherwise the request.
 func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string, verifyHosts bool) error {
 	now := c.Clock()
 	d := readDetails(ctx, c, r, verifyHosts || c.JSON())
@@ -127,7 +129,8 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	case !c.JSON():
 		card := d.card(ctx, c).With(earlier.Fields(before, unknown))
 		continues := term.Field{Label: "note", Lines: related.Continues(c, r.Dossier.Stem()), Tone: term.Waiting}
-		// The summary may say that this grant is over, so put the note that access continues directly below it.
+		// The card's first field is a summary, which may say that this grant is over. If an extension continues the
+		// access, say so right after that field.
 		card.Fields = slices.Insert(card.Fields, 1, continues)
 		c.Term.Card(card)
 		return nil

@@ -49,7 +49,8 @@ func ssoMayMakeEligible(c *cli.Connection, name statement.RoleName) bool {
 
 func needsSignIn(err error) bool { return errors.As(err, new(*client.SignInError)) }
 
-// signInToAsk runs an SSO login if the request needs one. After a login, it returns the request with an updated header.
+// signInToAsk runs an SSO login if the request needs one. A login takes time, so afterwards it returns the request with
+// fresh timestamps (see dateAnew).
 func signInToAsk(ctx context.Context, c *cli.Connection, body statement.Request) (statement.Request, error) {
 	before, _ := c.LastSignIn()
 	err := signInFor(ctx, c, body, true, func() (*policy.SignIn, error) { return c.SignInToAsk(body) })
@@ -93,14 +94,14 @@ func signInToDecide(ctx context.Context, c *cli.Connection, r client.Request, de
 	return signInFor(ctx, c, window, !yes, func() (*policy.SignIn, error) { return c.SignInToDecide(r, decision.Verdict) })
 }
 
-// worthSigningIn is how much longer a new SSO session must last than the current one for a new login to be suggested.
+// We suggest a new SSO login only if it would extend the user's session by at least worthSigningIn.
 const worthSigningIn statement.Seconds = 5 * 60
 
-// signInFor runs an SSO login if a request or decision needs one. If the SSO session would expire before the grant
-// does, it warns and offers a new login.
+// signInFor runs an SSO login if a request or decision needs one. A grant cannot outlast the SSO session, so if the
+// session would expire first, signInFor warns and offers a new login.
 //
-// The restsOn callback returns the SSO session that the request or decision would use. It returns nil if no session is
-// needed, and an error if the user must log in first.
+// The restsOn callback must return the SSO session that the request or decision would use, nil if none is needed, or an
+// error if the user has to log in first.
 func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayAsk bool,
 	restsOn func() (*policy.SignIn, error)) error {
 	var s *policy.SignIn
@@ -137,8 +138,8 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 	return signInFor(ctx, c, r, false, restsOn)
 }
 
-// groupsHint appends a suggestion to log in again if any of the names is an SSO group. A token lists only the groups
-// that the user was in when it was issued.
+// groupsHint adds a suggestion to log in again to the hint, if any of the names is an SSO group. That helps a user who
+// has just been added to the group, because their SSO token still lists the groups that they had when they logged in.
 func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	groups := policy.DirectoryGroups(names)
 	if s := c.SignedIn(); len(groups) == 0 || (s != nil && s.Machine) {
@@ -153,9 +154,9 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	return fmt.Sprintf("%s; if you are now a member of %s, run: %s", hint, which, c.LoginCommand(again))
 }
 
-// checkInboxSession returns an error if the inbox is incomplete because the user's SSO session has expired. A user with
-// a key in the policy can still read the inbox then, but no longer sees the requests that they could approve through an
-// SSO group.
+// checkInboxSession returns an error if requests may be missing from the inbox because the user's SSO session has
+// expired. This affects a user who has a key in the policy and is an approver through an SSO group. Their key still
+// lets them read the inbox, but without a session they do not see that group's requests.
 func checkInboxSession(c *cli.Connection) error {
 	s := c.SignedIn()
 	if s == nil || c.Clock() < s.Until || !c.SignsByListedKey() {

@@ -217,8 +217,9 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, reports *reader.Rep
 	return nil
 }
 
-// CollectIfReady fetches the certificate of a grant that was approved after `request` stopped waiting, using the key
-// saved in the runtime directory. If the request or grant has ended, it deletes that key instead.
+// CollectIfReady fetches the certificate for a request that was approved after pim-ssh request had stopped waiting. It
+// uses the private key which that command saved in the runtime directory. If the request or grant is already over, it
+// deletes the saved key instead.
 func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 	if !requestview.IsOpen(r, c.Clock()) {
 		if !c.Grants.HasFiles(r.Dossier.Stem()) {

@@ -55,14 +55,15 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 	return filed, err
 }
 
-// Own returns the user's requests that brokers still hold.
+// Own returns the user's open and recently ended requests. For older requests, see ReadPast.
 func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	return Related(VerifiedRequests(ctx, c, views)).where(c.Owns), err
 }
 
-// Logins returns the ssh commands of a grant that is open and has its certificate on this machine.
+// Logins returns the ssh commands with which the user can use a grant. It returns nil unless the grant is active or
+// scheduled, and this machine has its certificate.
 func Logins(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	if r.Grant == nil || !requestview.IsOpen(r, c.Clock()) {
 		return nil

@@ -63,8 +63,9 @@ func DraftCard(ctx context.Context, c *cli.Connection, body statement.Request) t
 	return term.Card{Title: "new request by " + string(r.Person), Fields: fields}
 }
 
-// accessFields describes what access a request gives, where and when. The caller sets the weight of the "recorded"
-// field, because session recording matters more to a requester than to an approver.
+// accessFields returns the card fields that say what access a request gives, where and when. The recorded argument sets
+// how prominently to show that sessions are recorded. Callers choose that, because it matters more to a requester than
+// to an approver.
 func accessFields(ctx context.Context, c *cli.Connection, r client.Request, recorded term.Weight) []term.Field {
 	role := r.Under.Roles[r.Role]
 	return []term.Field{
@@ -79,7 +80,8 @@ func accessFields(ctx context.Context, c *cli.Connection, r client.Request, reco
 	}
 }
 
-// StateText returns the state of a request, followed by the phase of its grant if that is not active.
+// StateText returns the state of a request, such as "pending". If the request has a grant that is not active, it says
+// that too, as in "approved, now revoked".
 func StateText(r client.Request, now statement.Time) string {
 	switch state := string(r.State(now)); {
 	case r.Grant == nil || r.Grant.Phase(now) == broker.PhaseActive:
@@ -146,7 +148,8 @@ func extendsText(r client.Request) []string {
 	return []string{r.Extends + ", whose sessions stay open"}
 }
 
-// touchText describes how a security key or passkey made a signature, such as with user verification.
+// touchText describes a signature that was made with a security key or passkey, as in "touched, with user
+// verification". It returns nil for an ordinary key.
 func touchText(s statement.Signer) []string {
 	switch {
 	case s.Synced:
@@ -198,7 +201,8 @@ func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.F
 	}
 }
 
-// outcomeFields describes the grant and its window, or says why the request cannot be granted.
+// outcomeFields returns the card fields for the result of a request: the grant with its start and end times, or the
+// reason why the request cannot be granted.
 func outcomeFields(c *cli.Connection, r client.Request, whyRevoked string) []term.Field {
 	switch now := c.Clock(); {
 	case r.Grant != nil:
@@ -216,7 +220,8 @@ func outcomeFields(c *cli.Connection, r client.Request, whyRevoked string) []ter
 	return []term.Field{{Label: "window", Lines: cutShortText(c, r)}}
 }
 
-// windowText is a grant's window, with the time to its start or to its end.
+// windowText formats a grant's start and end times. For a scheduled grant it adds how long it is until the start, and
+// for an active grant how much time is left.
 func windowText(c *cli.Connection, g broker.Grant) string {
 	switch {
 	case g.Ended != nil:
@@ -227,7 +232,8 @@ func windowText(c *cli.Connection, g broker.Grant) string {
 	return fmt.Sprintf("%s to %s", c.Instant(g.From), c.Until(g.Until))
 }
 
-// alarmText says that nobody approved a grant beforehand.
+// alarmText returns a notice for a grant that was issued without approval and so raised an alert. It returns nil for
+// other grants.
 func alarmText(r client.Request) []string {
 	if !r.Grant.RaisesAlarm(r.Under) {
 		return nil
@@ -239,7 +245,8 @@ func alarmText(r client.Request) []string {
 	return text
 }
 
-// extendText is the command with which the holder asks for more time.
+// extendText returns the command that extends the grant. It returns nil unless the grant is active and belongs to this
+// user.
 func extendText(c *cli.Connection, r client.Request) []string {
 	if !c.Owns(r) || r.Grant.Phase(c.Clock()) != broker.PhaseActive {
 		return nil
@@ -263,7 +270,8 @@ func EndedText(c *cli.Connection, r client.Request) []string {
 	return []string{fmt.Sprintf("%s by %s at %s", how, r.GrantView.EndedBy, c.Instant(e.At))}
 }
 
-// IsOpen reports whether a request may still become a grant, or is one that is waiting or active.
+// IsOpen reports whether a request is pending and can still be granted, or already has a grant that is scheduled or
+// active.
 func IsOpen(r client.Request, now statement.Time) bool {
 	switch r.State(now) {
 	case api.Pending:

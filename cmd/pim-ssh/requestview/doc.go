@@ -1,6 +1,6 @@
-// Package requestview decides what requesters and approvers see of a request or grant: the card with its fields, the
-// state, the hosts, the missing approvals, and the requester's earlier grants (package earlier). The commands, the web
-// page and the mobile page all show the same card. Whatever cannot be verified by a signature is marked as unverified.
+// Package requestview formats a request or grant for requesters and approvers. Its main output is a "card": a list of
+// labelled fields, such as the state, the hosts and the missing approvals. The CLI, the web UI and the mobile approval
+// server all show the same card. Anything that no signature proves is marked as unverified.
 //
-// Read summary.go first, then card.go.
+// The subpackage "earlier" formats the requester's previous grants. Read summary.go first, then card.go.
 package requestview

@@ -20,8 +20,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// This file formats, for all commands and web pages, which hosts have confirmed that a grant ended early. Package
-// reader works that out.
+// When a grant is ended early, each host confirms that with a signed report. Package reader works out which hosts have
+// done so. This file formats the result for all commands and web pages.
 
 // UnconfirmedText describes an early end that some hosts have not confirmed, such as "revoked, not yet confirmed by
 // db1; sessions there may run until 01:59".
@@ -70,8 +70,9 @@ func ConfirmedBy(end reader.End) string {
 	return fmt.Sprintf("every host (%s)", summary.Some(names, ", "))
 }
 
-// HostsNote warns that the grant may cover more hosts than those that confirmed its end. It returns "" if no such
-// warning is needed.
+// HostsNote returns a caveat to show when all known hosts have confirmed a grant's end, but the grant may cover other
+// hosts too. For example, if it selects hosts by label, we cannot verify that the brokers listed them all. It returns
+// "" if no caveat is needed.
 func HostsNote(end reader.End) string {
 	isByLabel := slices.ContainsFunc(end.Verdict.Reasons, func(r verdict.Reason) bool { return r.Code == hostverify.HostsUnknown })
 	switch {
@@ -85,7 +86,8 @@ func HostsNote(end reader.End) string {
 	return "the grant selects hosts by label, so the list of hosts is unverified"
 }
 
-// DisputedText returns a warning if the broker treats a host as confirmed without a signed report from it, or "".
+// DisputedText returns a warning if the broker acts as if a host had confirmed the grant's end, but cannot show a
+// signed report from that host. Otherwise it returns "".
 func DisputedText(end reader.End) string {
 	if len(end.Disputed) == 0 || end.IsSettled() {
 		return ""
@@ -117,7 +119,8 @@ func ConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request, re
 	return readConfirmation(ctx, c, reports, r.Grant.Ended, r.Grant.Until)
 }
 
-// QuickConfirmationOf is ConfirmationOf, but for a grant on many hosts it only warns that their reports were not verified.
+// QuickConfirmationOf is like ConfirmationOf, but skips verifying the hosts' reports if the grant has many hosts. It
+// then returns a warning that gives the broker's count of confirmations, and says that the count is unverified.
 func QuickConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request, reports *reader.GrantReports) Confirmation {
 	if r.Grant == nil || IsOpen(r, c.Clock()) {
 		return Confirmation{}
@@ -159,7 +162,8 @@ func readConfirmation(ctx context.Context, c *cli.Connection, reports *reader.Gr
 		c.Instant(until), cli.Cause(err))}
 }
 
-// ErrNoEarlyEnd means that a grant is known to have ended early, but the broker does not report that.
+// ErrNoEarlyEnd means that we know that a grant has ended early, but when we ask the broker for the hosts'
+// confirmations, it reports no such end.
 var ErrNoEarlyEnd = errors.New("the broker does not report that the grant has ended")
 
 // AddTo inserts two fields below the "state" field of a request's card: a warning if sessions may still be running, and
@@ -189,8 +193,8 @@ func (n Confirmation) warnings() []string {
 	return append(cli.NonEmpty(n.Warning), cli.NonEmpty(DisputedText(*n.End))...)
 }
 
-// ListUnconfirmed returns the ended grants that, according to the broker, some host has not confirmed. It lists only
-// grants that concern the user, newest first.
+// ListUnconfirmed asks the broker for the grants that were ended early, but whose end some host has not confirmed yet.
+// The list has only grants that this user may see, newest first.
 func ListUnconfirmed(ctx context.Context, c *cli.Connection) ([]api.EarlyEnd, error) {
 	ends, err := reader.NewReports(c.Client).ListUnconfirmed(ctx)
 	if err != nil {

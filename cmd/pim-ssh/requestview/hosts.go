@@ -16,14 +16,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Reached returns the names of the hosts that a role reaches, sorted.
+// Reached returns the sorted names of those of the given hosts that the role gives access to.
 func Reached(role policy.Role, hosts map[statement.HostName]client.Host) []statement.HostName {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(hosts)), func(name statement.HostName) bool {
 		return !role.Hosts.Selects(name, hosts[name].Token.Labels)
 	})
 }
 
-// HostsFilter narrows a filter to the hosts that a request covers now.
+// HostsFilter restricts the given filter to the hosts of request r. If r selects hosts by label, those are the role's
+// hosts that currently have the labels.
 func HostsFilter(r client.Request, filter api.HostFilter) api.HostFilter {
 	filter = filter.Within(policy.Selector{Names: r.Hosts, Labels: r.Labels})
 	if len(r.Labels) == 0 {
@@ -32,7 +33,7 @@ func HostsFilter(r client.Request, filter api.HostFilter) api.HostFilter {
 	return filter.Within(r.Under.Roles[r.Role].Hosts)
 }
 
-// SomeHosts lists the first hosts that were found, and counts the rest.
+// SomeHosts formats the hosts as a short list. If there are many, it names the first few and adds "and N more".
 func SomeHosts(found client.FoundHosts) string {
 	names := slices.Sorted(maps.Keys(found.Hosts))
 	if found.Omitted == 0 {

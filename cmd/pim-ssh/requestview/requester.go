@@ -16,7 +16,8 @@ import (
 
 // This file shows approvers how the requester was authenticated.
 
-// knownBy says what ties a signing key to its user: the policy, or an identity provider.
+// knownBy says how we know whose key signed a request: either the policy lists the key, or an identity provider vouches
+// for it.
 type knownBy string
 
 const (
@@ -27,14 +28,16 @@ const (
 // RequesterJSON describes the requester in a request's JSON output, if the deployment uses identity providers.
 type RequesterJSON struct {
 	KnownBy knownBy        `json:"known_by"`
-	SignIn  *policy.SignIn `json:"sign_in,omitzero"` // lists only the groups that the role mentions
-	// Claims is set only for a workload identity, such as a CI job. It holds the token claims that the policy checks,
-	// and those that describe the job (see jobClaims).
+	SignIn  *policy.SignIn `json:"sign_in,omitzero"` // the requester's SSO session, without the groups that this role does not use
+	// Claims holds values from the OIDC token of a workload identity, such as a CI job, and is nil for a human. It
+	// includes the claims that the policy checks, and those that describe the job, such as its repository (see
+	// jobClaims).
 	Claims   map[string]string     `json:"claims,omitempty"`
 	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
 }
 
-// NewRequesterJSON describes the requester of r; nil in a deployment without identity providers.
+// NewRequesterJSON describes how the requester of r was authenticated. It returns nil if the deployment has no identity
+// providers.
 func NewRequesterJSON(r client.Request) *RequesterJSON {
 	if len(r.Under.Issuers) == 0 && r.SignedIn == nil {
 		return nil
@@ -47,7 +50,8 @@ func NewRequesterJSON(r client.Request) *RequesterJSON {
 	return out
 }
 
-// jobClaims are the claims by which GitHub Actions and Forgejo describe a job, with their labels on a card.
+// jobClaims lists the OIDC token claims with which GitHub Actions and Forgejo describe a CI job. Each comes with the
+// label under which we show it to approvers.
 var jobClaims = []struct{ claim, label string }{
 	{"repository", "repository"}, {"ref", "ref"}, {"sha", "commit"}, {"workflow_ref", "workflow"},
 	{"job_workflow_ref", "job"}, {"environment", "deploys to"}, {"run_id", "run"}, {"run_attempt", "attempt"},
@@ -90,9 +94,10 @@ func whoText(r client.Request) string {
 	return fmt.Sprintf("%s, account %s", r.Person, entry.Account)
 }
 
-// askerFields returns the card fields that show how the requester was authenticated. An identity provider or a CI job's
-// author controls the token's claims, so their values are shown as quoted text, and the labels never come from the
-// token.
+// askerFields returns the card fields that show how the requester was authenticated.
+//
+// Text from the requester's token is untrusted, because the identity provider or a CI job's author controls it. So it
+// is shown only as a quoted value, and never used as a field's label.
 func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	asker := NewRequesterJSON(r)
 	if asker == nil {
@@ -163,7 +168,8 @@ func ProvidersWordText(s *policy.SignIn) string {
 	return fmt.Sprintf("identified only by %s", s.Issuer)
 }
 
-// cutShortText explains that the grant's window is, or will be, shortened because an SSO session expires.
+// cutShortText returns a note if the grant is, or will be, shorter than requested because an SSO session that it
+// depends on expires first. Otherwise it returns nil.
 func cutShortText(c *cli.Connection, r client.Request) []string {
 	now := c.Clock()
 	if s := r.CutShortBy(); s != nil {

@@ -73,8 +73,8 @@ func grantVerb(g broker.Grant, now statement.Time) string {
 	case broker.PhaseLapsed:
 		return "had"
 	}
-	// The grant was ended early. "had" could be false, because the grant may have ended before it started, or may still
-	// be active on some host.
+	// The grant was ended early. Do not say that the user "had" access: the grant may have been ended before it
+	// started, or some host may not have ended it yet.
 	return "was granted"
 }
 

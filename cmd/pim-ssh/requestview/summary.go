@@ -21,7 +21,7 @@ type Summary struct {
 	Sentence
 	ID             string // the request ID, or the grant ID once it is granted
 	Role           statement.RoleName
-	Hosts          []statement.HostName // none for a request by label
+	Hosts          []statement.HostName // empty if the hosts are selected by Labels instead
 	Labels         map[string]string
 	Reason, Ticket string
 	Created        statement.Time
@@ -29,7 +29,7 @@ type Summary struct {
 	Risk           lint.Risk
 	Approvals      string            // such as "1 of 2 approvals", while the request is pending
 	Answers        []client.Decision // only the valid decisions
-	TimeLeft       string            // "42m left" or "starts in 2h"; "" unless the grant is open
+	TimeLeft       string            // "42m left" for an active grant, "starts in 2h" for a scheduled one, or else ""
 	Unusual        []string
 }
 
@@ -43,9 +43,11 @@ func Summarise(c *cli.Connection, r client.Request) Summary {
 	return s
 }
 
-// asDescribed handles a role whose privileges have changed since the request was made, and reports whether they have.
-// If the request or grant is over, it sets r.Under to the old or the new policy, whichever makes the role riskier.
-// Otherwise removing privileges from a role would make past access look harmless.
+// asDescribed chooses which policy revision to use for describing r's role, and returns r with that revision in
+// r.Under. It also reports whether the role's privileges have changed since the request was made.
+//
+// For a request or grant that is over, it picks the old or the new revision, whichever makes the role riskier. This
+// stops past access from looking harmless after privileges are removed from the role.
 func asDescribed(c *cli.Connection, r client.Request) (_ client.Request, hasChanged bool) {
 	then, known := c.Chain().At(r.Policy.Revision)
 	if !known || then.Revision == r.Under.Revision || slices.Equal(policyfile.Gives(then.Roles[r.Role]), policyfile.Gives(r.Under.Roles[r.Role])) {
@@ -126,8 +128,8 @@ func approvalsText(r client.Request, answers int) string {
 
 	given := needed - missing
 	needed += max(r.View.MoreApprovals, 0)
-	// The request has all the approvals that the role requires, but the broker demands more. r.Needs then lists only
-	// those extra approvals.
+	// AwaitsBroker means that the request has all the approvals that the policy requires, but the broker demands extra
+	// ones. "missing" then counts only those extra approvals, so compute "given" again from the increased total.
 	if r.AwaitsBroker {
 		given = min(answers, needed-missing)
 	}
@@ -143,7 +145,7 @@ func (s Summary) SearchText() string {
 	return strings.Join(append(cli.Strings(s.Hosts), "r-"+stem, "g-"+stem, s.String(), string(s.Role), s.Reason, s.Ticket), " ")
 }
 
-// fields is the summary at the top of a card.
+// fields formats the summary as the first fields of a request's card.
 func (s Summary) fields(state string) []term.Field {
 	fields := []term.Field{
 		{Label: "summary", Weight: term.Decisive, Lines: []string{s.String()}, Tone: term.Bold},

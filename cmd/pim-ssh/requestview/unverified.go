@@ -12,17 +12,19 @@ import (
 // UnverifiedJSON holds details of a request that only the brokers report. They cannot be verified, and no signed
 // message depends on them.
 type UnverifiedJSON struct {
-	Source  string          `json:"source,omitzero"`  // the requester's network address
-	Local   string          `json:"local,omitzero"`   // the time of the request, in the time zone of the role's working hours
-	Code    bool            `json:"code"`             // the request included a correct TOTP code
-	Hook    string          `json:"hook,omitzero"`    // the ID that the role's external hook gave to its check of the request
+	Source string `json:"source,omitzero"` // the requester's network address
+	Local  string `json:"local,omitzero"`  // the time of the request, in the time zone of the role's working hours
+	Code   bool   `json:"code"`            // the request included a correct TOTP code
+	// Hook is set if the role has an external service (a hook) that checks requests. It is the ID that the service
+	// assigned to this check.
+	Hook    string          `json:"hook,omitzero"`
 	More    int             `json:"more,omitzero"`    // how many extra approvals the role's external hook demands
 	First   bool            `json:"first"`            // the user has never had this role before
 	Unusual bool            `json:"unusual,omitzero"` // the user has made many requests, but hardly any at this hour
 	Budget  *api.BudgetView `json:"budget,omitzero"`
 }
 
-// NewUnverifiedJSON collects what only the brokers report of r.
+// NewUnverifiedJSON collects the details of r that come only from the brokers, such as the requester's network address.
 func NewUnverifiedJSON(r client.Request) UnverifiedJSON {
 	view := r.View
 	w := UnverifiedJSON{

@@ -52,9 +52,10 @@ func chooseAgent(c *cli.Connection, use bool) error {
 	return nil
 }
 
-// withoutGrants returns options that stop ssh from offering the grant certificates in the ssh-agent. The only way to do
-// that is to disable the whole certificate algorithm. So it returns nil if the user has other certificates, which could
-// stop working too.
+// withoutGrants returns ssh options that stop ssh from offering the grant certificates that are in the ssh-agent.
+//
+// ssh cannot skip individual certificates, so the options disable all certificates of that type. That could also break
+// certificates that do not come from pim-ssh, so the result is nil if the user has any.
 func (a *attempt) withoutGrants(ctx context.Context) []string {
 	if a.ssh.args == nil || !a.Grants.AgentHasOnlyGrants() {
 		return nil

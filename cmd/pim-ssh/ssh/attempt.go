@@ -19,11 +19,13 @@ import (
 // attempt holds the state of a login that is being prepared, for plain ssh or for pim-ssh access ssh.
 type attempt struct {
 	*cli.Connection
-	ssh     sshProcess
-	logins  logins
-	host    client.Host // zero until the host is found
-	mayAsk  bool        // prompts may be possible, but allowQuestions has not yet checked for BatchMode
-	wasSlow bool        // another login in the last minute found the brokers slow
+	ssh    sshProcess
+	logins logins
+	host   client.Host // zero until the host is found
+	// mayAsk is true if allowQuestions should try to enable prompts. That method clears it, so that it checks ssh's
+	// BatchMode setting only once.
+	mayAsk  bool
+	wasSlow bool // another login in the last minute found the brokers slow
 }
 
 // newAttempt returns an attempt whose prompts are disabled until allowQuestions is called.
@@ -47,8 +49,8 @@ func attemptOf(env *cli.Env, caller sshProcess) (*attempt, error) {
 	return newAttempt(env, caller, caller.args != nil && term.IsTerminal(env.Stderr))
 }
 
-// allowQuestions enables prompts for a reason, passphrase or PIN, unless ssh is in BatchMode. Checking that takes
-// another run of ssh, so a login that already has a certificate skips this call.
+// allowQuestions enables prompts for a reason, passphrase or PIN, unless ssh's BatchMode option is on. Reading that
+// option means running ssh -G, which takes time. So this is not called for a login that already has a certificate.
 func (a *attempt) allowQuestions(ctx context.Context) error {
 	if !a.mayAsk {
 		return nil
@@ -167,7 +169,8 @@ func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err 
 	return false, nil
 }
 
-// whomToAsk rewords the fix that a host suggests as advice for a user, unless it already says whom to ask.
+// whomToAsk takes the fix that a host suggests for a problem, and prefixes it with "ask an operator to try this on the
+// host". A fix that already starts with "ask" is returned unchanged.
 func whomToAsk(next string) string {
 	if strings.HasPrefix(next, "ask ") {
 		return next
@@ -185,7 +188,9 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 		a.warn("%s has ended: the brokers were restored from a backup, which ends all earlier grants", id)
 	case news.Phase == broker.PhaseRevoked, news.Phase == broker.PhaseReturned:
 		a.warn("%s was %s; for details, run: pim-ssh show %[1]s", id, news.Phase)
-	case news.Phase == broker.PhaseLapsed: // Keep the certificate, because the host's clock decides when the grant expires.
+	// The brokers say that the grant has expired. Keep the certificate anyway, because the host goes by its own clock
+	// and may still accept it.
+	case news.Phase == broker.PhaseLapsed:
 		a.warn("%s has expired according to the brokers' clock; check this machine's clock", id)
 		return false, nil
 	default:
@@ -194,12 +199,12 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 	return true, a.Grants.Remove(grant.Stem)
 }
 
-// takeHostNews asks the brokers whether the host or the policy has changed, for a login that uses no grant.
+// takeHostNews asks the brokers whether the host or the policy has changed. It is for a login that uses no grant.
 //
-// The query is not signed with the user's key, and brokers answer such a query only if it names a grant. So it names
-// any saved grant for this host, and does nothing if there is none.
+// The query is not signed with the user's key, and brokers answer an unsigned query only if it names a grant. So
+// takeHostNews borrows any locally saved grant for this host. If there is none, it skips the query.
 func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
-	saved, _ := a.Grants.Saved() // on error, continue with the saved host
+	saved, _ := a.Grants.Saved() // Ignore the error. The login then goes ahead with what this computer already knows about the host.
 	at := slices.IndexFunc(saved,
 		func(r client.Request) bool { return covers(*r.Grant, a.host) })
 	if at < 0 {
@@ -242,7 +247,8 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 	host, is := enrolled[name]
 	if !is {
 		a.warn("%s is no longer enrolled", name)
-		// Keep using the saved copy of the host. That copy is deleted only if an operator signed the host's removal.
+		// The brokers no longer list the host, but that alone does not make us forget it. Fall back to the locally
+		// saved copy, which is deleted only if an operator has signed the host's removal.
 		known, _ := a.KnownHosts(string(name))
 		host = known[name]
 	}

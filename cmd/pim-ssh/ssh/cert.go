@@ -74,7 +74,8 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 	return nil
 }
 
-// FindGrant returns the grant with an id, or says why its request has none.
+// FindGrant returns the grant with the given ID. If the ID belongs to a request that has not been granted, the error
+// says why, for example that it is still pending.
 func FindGrant(ctx context.Context, c *cli.Connection, id string) (client.Request, error) {
 	r, err := c.Grant(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
@@ -122,13 +123,14 @@ func Collect(ctx context.Context, c *cli.Connection,
 	return CollectFor(ctx, c, r, private)
 }
 
-// CollectFor is Collect with a given private key. It generates a new key if private is nil, or if the policy now
-// requires another key type.
+// CollectFor fetches a grant's certificate for the given private key, and stores both for ssh. It generates a new key
+// instead if private is nil, or if the policy now requires another key type.
 func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 	private crypto.Signer) (certificate *ssh.Certificate, where string, err error) {
 	var key statement.Key
 	if private != nil {
-		key, _ = statement.KeyOfPublic(private.Public()) // on error, the type check below replaces the key
+		// Ignore the error. An empty key fails the type check below, so a new key is generated.
+		key, _ = statement.KeyOfPublic(private.Public())
 	}
 	if key.Type() != c.Policy().GrantKeyType().Algorithm() {
 		private, key, err = c.NewGrantKey()

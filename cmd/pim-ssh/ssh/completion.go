@@ -8,7 +8,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// destinations completes [ACCOUNT@]HOST: host names, and the logins of the grants that are saved on this computer.
+// destinations returns shell completions for an [ACCOUNT@]HOST argument. It offers host names, and each ACCOUNT@HOST
+// that a grant saved on this computer gives access to.
 func destinations(ctx context.Context, c *cli.Connection, typed string) []string {
 	account, name := splitLogin(typed)
 	if account != "" {
@@ -20,7 +21,8 @@ func destinations(ctx context.Context, c *cli.Connection, typed string) []string
 	}
 	logins := savedLogins(c)
 	if slices.ContainsFunc(logins, func(login string) bool { return strings.HasPrefix(login, typed) }) {
-		// The user may be typing an account name, so do not ask the brokers for host names.
+		// The text so far matches the start of a known ACCOUNT@HOST, so it may not be a host name at all. Skip the
+		// query to the brokers, and add only the locally saved host names.
 		return append(logins, c.SavedHostNames(name)...)
 	}
 	return append(logins, cli.Hosts(ctx, c, name)...)

@@ -13,9 +13,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// This file passes a host's public keys to ssh, normally through ssh's KnownHostsCommand option. That option does not
-// work before OpenSSH 8.5, or with Git's ssh on Windows, so there each login writes a known_hosts file instead. A file
-// is faster, so pim-ssh access ssh also uses one when it logs in with a grant.
+// This file tells ssh a host's public keys. It normally uses ssh's KnownHostsCommand option, but writes a known_hosts
+// file for the login in two cases.
+//
+// One is an ssh in which that option does not work: OpenSSH before 8.5, or Git's ssh on Windows. The other is a login
+// with a grant through "pim-ssh access ssh", because a file is faster.
 
 // hasKnownHostsCommand reports whether the ssh in PATH supports KnownHostsCommand. It is always false on Windows, where
 // several ssh programs share one ssh_config.
@@ -47,15 +49,18 @@ func (l logins) writeHostKeyFile(host client.Host) (string, error) {
 	return quotePath(path), l.renew(path, text.String())
 }
 
-// knownHostsOption returns the ssh option that supplies a host's keys: KnownHostsCommand, or a known_hosts file, which
-// is faster.
+// knownHostsOption returns an ssh option that tells ssh the host's public keys. If wantsCommand is set and ssh supports
+// it, that is KnownHostsCommand. Otherwise the keys are written to a known_hosts file, which is faster, and the option
+// names that file.
 func (l logins) knownHostsOption(ctx context.Context, host client.Host, wantsCommand bool) (string, error) {
 	if wantsCommand && hasKnownHostsCommand(ctx, l.env) {
 		self, err := os.Executable()
 		return knownHostsCommand(self) + profileFlag(l.env), err
 	}
 	var err error
-	if l.dir, err = l.env.RuntimeDir(); err != nil { // Use the runtime directory, because the home directory may be full or read-only.
+	// Write the file to the runtime directory instead of the usual l.dir. The usual one is in the home directory, which
+	// may be full or read-only.
+	if l.dir, err = l.env.RuntimeDir(); err != nil {
 		return "", err
 	}
 	file, err := l.writeHostKeyFile(host)

@@ -54,9 +54,11 @@ func (id identity) files() []string {
 	return []string{"IdentityFile " + quotePath(id.key), "CertificateFile " + certificate}
 }
 
-// withSpare adds a second grant for ssh to try if the host refuses the first. A host that has lost contact with the
-// brokers does not know recent grants, so it picks the oldest one that has a certificate on this computer. It adds only
-// one, because sshd may allow just two attempts.
+// withSpare adds a second grant for ssh to try if the host refuses the first.
+//
+// Of the other grants with a certificate on this computer, withSpare picks the oldest, because a host that has lost
+// contact with the brokers does not know recent grants. No third grant is added, because sshd may allow just two
+// attempts.
 func (id identity) withSpare(c *cli.Connection, saved []client.Request, host client.Host) identity {
 	now := c.Clock()
 	for _, r := range saved {
@@ -104,8 +106,8 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 		return identity{}, err
 	}
 
-	// Prefer grants that this computer can use. The rest may belong to the user's other computer, or to another job
-	// with the same workload identity.
+	// Prefer the grants for which this computer can get a certificate. The other grants may have been requested on
+	// another of the user's computers, or by another CI job that has the same identity.
 	usable := cli.Keep(live, c.CanCertify)
 	if r, _, _ := chooseGrant(c, slices.Clone(usable), host, account); r != nil {
 		live = usable
@@ -128,7 +130,9 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	if err != nil {
 		return identity{}, err
 	}
-	saved, _ := c.Grants.Saved() // on error, ssh just has no second grant to fall back on
+	// Ignore the error. The saved grants are only used to pick a second grant, which ssh tries if the host refuses the
+	// first.
+	saved, _ := c.Grants.Saved()
 	if id, err := identityOf(c, *r.Grant, account); err == nil {
 		return id.withSpare(c, saved, host), nil
 	}
@@ -157,9 +161,10 @@ func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account
 		cli.WriteFile(path+keys.CertificateSuffix, ssh.MarshalAuthorizedKey(certificate), 0o600)
 }
 
-// outdatedIdentity handles a grant whose certificate is missing or out of date. It always returns an error that says
-// what is wrong. If the old certificate still works, and only lacks permissions that the role gained later, it returns
-// id along with the error.
+// outdatedIdentity explains what is wrong with a grant's missing or outdated certificate, so its error is never nil.
+//
+// The certificate may still work, and merely lack permissions that were added to the role later. In that case id is
+// returned along with the error, so that the caller can still use it.
 func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 	certificate, err := keys.ReadCertificate(id.key)
 	if err != nil {
@@ -175,8 +180,9 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 
 // chooseGrant finds the active grant that lets the user log in to an account on the host, and fails if there is none.
 //
-// The user's personal account may work without a grant, so for that account it returns nil instead of failing. This
-// exception does not apply to an SSO user who could request a role for that account.
+// There is one exception. A login to the user's personal account may work without a grant, so chooseGrant returns a nil
+// grant and no error for that account. An SSO user who could request a role for their personal account still gets the
+// error.
 func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	account statement.Account) (*client.Request, statement.Account, error) {
 	own := c.OwnAccount()
@@ -228,16 +234,17 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		host.Token.Name, strings.Join(reasons, ""))
 }
 
-// covers reports whether a grant applies to a host. A grant by label only covers hosts that its role selects too.
+// covers reports whether a grant applies to a host. If the grant selects hosts by label, the host must have those
+// labels and also be one of the role's hosts.
 func covers(g broker.Grant, host client.Host) bool {
 	return broker.Selects(g, host.Token.Name, host.Token.Labels)
 }
 
-// checkOpens predicts whether a host will accept a grant, and returns the reason if not. For a scheduled grant, it
-// checks the start time.
+// checkOpens predicts whether a host will accept a grant, and returns the reason if not. For a grant that has not
+// started yet, it predicts what will happen at the start time.
 //
-// Unlike the host, it does not check whether the policy has expired or the grant was signed in the future. This
-// computer could get those two checks wrong.
+// It skips two of the host's checks, because this computer could get them wrong: that the policy has not expired, and
+// that the grant's signatures are not dated in the future.
 func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error {
 	h := broker.Host{Name: host.Token.Name, Labels: host.Token.Labels, Admitted: host.Token.AdmittedAt()}
 	grant.Expires = broker.Never
@@ -245,7 +252,8 @@ func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error 
 	return grant.On(h).LiveOn(h, max(now, grant.From))
 }
 
-// WarnOfVoidHosts names the hosts that will refuse a waiting or active grant.
+// WarnOfVoidHosts warns about each host of an active or scheduled grant on which the grant will not work, for example
+// because the host is no longer enrolled.
 func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[statement.HostName]client.Host) {
 	for _, name := range grant.Hosts {
 		if host, is := enrolled[name]; !is {
@@ -256,9 +264,9 @@ func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[stateme
 	}
 }
 
-// onlyAccount picks the account to log in to if the user typed only a host. It prefers the user's personal account,
-// unless the grants allow logins only to other accounts. If there is one such account it picks that, and if there are
-// several it fails.
+// onlyAccount picks the account to log in to if the user typed only a host name. It picks their personal account (own)
+// if the grants allow that account, or allow no login at all. Otherwise the grants must allow exactly one account,
+// which it picks.
 func onlyAccount(here []client.Request, own statement.Account, host statement.HostName) (statement.Account, error) {
 	var opened []statement.Account
 	for _, r := range here {
@@ -304,7 +312,7 @@ func IsEligibleOn(c *cli.Connection, role statement.RoleName, host client.Host) 
 		func(e policy.Eligibility) bool { return e.Covers(host.Token.Name, host.Token.Labels, c.Clock()) })
 }
 
-// rolesOpening returns the roles that give an account on a host, sorted.
+// rolesOpening returns the sorted names of the roles that allow a login to the given account on the host.
 func rolesOpening(c *cli.Connection, host client.Host, account statement.Account) (names []statement.RoleName) {
 	for name, role := range c.Policy().Roles {
 		givesOwn := role.OwnAccount != policy.OwnAccountNone && account == c.OwnAccount()

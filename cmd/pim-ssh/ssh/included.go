@@ -27,9 +27,11 @@ func includedPath(env *cli.Env) (string, error) {
 	return filepath.Join(state, "ssh_config"), nil
 }
 
-// Setup writes two backups next to the generated ssh_config, because without that file ssh would treat an enrolled host
-// like any other. The .copy file is an exact copy, for detecting loss or damage. The .spare file has the same settings,
-// and ssh applies them only if the generated file no longer equals the copy.
+// Setup writes two backups next to the generated ssh_config. Without them, losing that file would make ssh treat an
+// enrolled host like any other host.
+//
+// The .spare file has the same settings, but ssh applies them only if the generated file is lost or damaged. To detect
+// that, ssh compares the generated file with the .copy file, which is an exact copy.
 const (
 	spareSuffix = ".spare"
 	copySuffix  = ".copy"
@@ -38,12 +40,12 @@ const (
 // writtenBySetup is the first line of the files that setup writes.
 const writtenBySetup = "# Written by pim-ssh setup.\n"
 
-// probeHost is a dummy host name. The included file sets this host's IdentityFile to the file's own path, so ssh -G
-// shows whether ssh reads the file.
+// probeHost is a dummy host name for testing whether ssh reads our generated ssh_config. That file sets IdentityFile
+// for this host to the file's own path. If "ssh -G pim-ssh.invalid" prints that path, ssh has read the file.
 const probeHost = "pim-ssh.invalid"
 
-// writeIncluded writes the included file and checks that ssh accepts it, because one unknown keyword would break every
-// connection.
+// writeIncluded generates the ssh_config file that the user's ~/.ssh/config includes. It then checks that ssh accepts
+// the file, because a single keyword that ssh does not know would break connections to all hosts.
 func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	path, errPath := includedPath(env)
 	logins, errLogins := loginsOf(env)
@@ -62,7 +64,9 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	}
 
 	names := knownNames(env, filepath.Dir(path))
-	if len(names) == 0 { // The saved hosts may have been lost while no broker is reachable, so keep the file's existing host list.
+	// If this computer knows no hosts, keep those that the existing file lists. The locally saved hosts may have been
+	// lost, with no broker reachable to fetch them again.
+	if len(names) == 0 {
 		names = listedHosts(path)
 	}
 	criteria, err := matchCriteria(program, env.Windows, names)
@@ -77,7 +81,8 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	}
 	options := slices.Concat(strictHostKeys, []string{"Include " + loginConfigs})
 	if hasKnownHostsCommand(ctx, env) {
-		// The per-login configuration file may override this KnownHostsCommand with a faster one.
+		// This is the default KnownHostsCommand. The file that pim-ssh match writes for a login may override it with a
+		// faster one (see quickKnownHostsCommand).
 		options = append(options, knownHostsCommand(program)+profileFlag(env))
 	}
 
@@ -91,8 +96,8 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh rejected the generated configuration: %v", err)
 	}
 
-	// Skip the .spare and .copy backups on Windows, or if the path contains a quote. They rely on the cmp command
-	// below, which would not work in those cases.
+	// The rest of this function writes the two backups (see spareSuffix). They depend on the cmp shell command below,
+	// so skip them where it would not work: on Windows, or if the path contains a single quote.
 	if env.Windows || strings.Contains(path, "'") {
 		return path, nil
 	}
@@ -154,7 +159,8 @@ func matchCriteria(program string, windows bool, addresses []string) (string, er
 func hostList(addresses []string, patterns ...string) string {
 	for _, address := range addresses {
 		host, _ := hostaddr.Split(address)
-		// Allow a single *, as in a pool's pattern, but not a bare wildcard.
+		// Skip names with unexpected characters. Allow one *, because host pools have name patterns such as web-*, but
+		// not a * on its own, which would match every host.
 		if !plainHost.MatchString(strings.Replace(host, "*", "x", 1)) || strings.Trim(host, "*.") == "" {
 			continue
 		}
@@ -239,8 +245,9 @@ func UpdateHostList(env *cli.Env) {
 	}
 }
 
-// WarnIfMoved warns if the generated ssh_config is no longer where setup wrote it. The file contains absolute paths, so
-// ssh would look in the old place for the per-login files, and perhaps for this program too.
+// WarnIfMoved warns if the generated ssh_config has been moved since setup wrote it. The file contains absolute paths,
+// which are then out of date. ssh would not find the options that pim-ssh match writes for each login, and might not
+// find pim-ssh itself.
 func WarnIfMoved(env *cli.Env) {
 	path, _ := includedPath(env)     // "" if there is no home directory
 	included, _ := os.ReadFile(path) // the file does not exist before setup
@@ -249,16 +256,18 @@ func WarnIfMoved(env *cli.Env) {
 	if !found || writtenAt == filepath.ToSlash(path) {
 		return
 	}
-	before, _ := os.Stat(writtenAt) // SameFile is false for a missing file
+	before, _ := os.Stat(writtenAt) // Ignore both errors. If a file is missing, os.SameFile returns false, and we warn.
 	now, _ := os.Stat(path)
 	if !os.SameFile(before, now) {
 		env.Term.Warn("ssh cannot use your grants, because %s has moved; try: pim-ssh login --setup", writtenAt)
 	}
 }
 
-// replaceHostList adds names to the host list in a generated ssh_config. It never removes a name; only setup does that.
-// Otherwise a damaged local host store would drop hosts from the list, and ssh would stop checking their keys against
-// ours.
+// replaceHostList adds names to the host list in a generated ssh_config.
+//
+// It never removes a name; only setup does that. The names come from the locally saved hosts, which may be damaged and
+// incomplete. If a host dropped off the list, ssh would stop checking its key against the keys that pim-ssh has
+// verified.
 func replaceHostList(path string, names []string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -282,7 +291,8 @@ func cutHostList(included []byte) (before, list, after string) {
 	return before, list, after
 }
 
-// listedHosts returns the patterns for which an included file runs pim-ssh match.
+// listedHosts reads the generated ssh_config at path, and returns the host patterns on its Match line. ssh runs pim-ssh
+// match for those hosts.
 func listedHosts(path string) []string {
 	data, _ := os.ReadFile(path) // a missing file gives an empty list
 	_, list, _ := cutHostList(data)

@@ -82,9 +82,10 @@ func knownHostsLines(hosts map[statement.HostName]client.Host, asked string) (li
 	return lines
 }
 
-// refusesUnknownKeys reports whether ssh would reject an unknown host key, or ask the user about it. It may do neither,
-// because the user's StrictHostKeyChecking setting overrides ours. The only way to stop the login then is to make
-// KnownHostsCommand fail.
+// refusesUnknownKeys reports whether ssh would reject an unknown host key, or at least ask the user about it.
+//
+// We set StrictHostKeyChecking, but the user's own setting overrides ours, so ssh may accept such a key without asking.
+// In that case, the caller can stop the login only by making KnownHostsCommand fail.
 func (p sshProcess) refusesUnknownKeys(ctx context.Context) bool {
 	settings, _ := askSSH(ctx, p.args...) // on error, assume that ssh accepts unknown keys
 	return slices.Contains([]string{"true", "ask"}, settings.first("stricthostkeychecking"))

@@ -28,7 +28,8 @@ func LoginCommands(env *cli.Env, g broker.Grant, hosts []statement.HostName) []s
 	return out
 }
 
-// SuggestLogins prints the first ssh command of an active grant to stderr, for a user at a terminal.
+// SuggestLogins prints an example ssh command for using an active grant. It writes to stderr, and only if the user is
+// at a terminal.
 func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 	if c.Term.Columns() == 0 || c.JSON() || g.Admin != "" || g.Phase(c.Clock()) != broker.PhaseActive {
 		return
@@ -46,8 +47,8 @@ func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 		return
 	}
 
-	// Term.Info escapes its arguments, which would double the backslash in CORP\alice. So put backslashes in the format
-	// string.
+	// Term.Info escapes its arguments, so an account such as CORP\alice would be printed with two backslashes. To avoid
+	// that, split the command at each backslash, and put the backslashes in the format string, which is not escaped.
 	parts := []any{id}
 	for part := range strings.SplitSeq(commands[0], `\`) {
 		parts = append(parts, part)

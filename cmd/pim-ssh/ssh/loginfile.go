@@ -21,11 +21,11 @@ import (
 )
 
 // logins is the directory through which pim-ssh match passes options to ssh. ssh runs pim-ssh match from a "Match exec"
-// line, and sees only its exit code. So the command writes a short-lived ssh_config file here for each destination, and
-// an Include below the Match line then reads it.
+// line, and sees only its exit code. So pim-ssh match writes the options for each destination to a short-lived
+// ssh_config file here. ssh then reads that file through an Include below the Match line.
 //
-// The directory is in the state directory, because the runtime directory may be in the shared /tmp. ssh refuses every
-// connection if an included file belongs to another user.
+// The files are kept under the state directory. The runtime directory is unsuitable, because it may be in /tmp, which
+// other users can write to. ssh refuses every connection if an included file belongs to another user.
 type logins struct {
 	dir string
 	env *cli.Env
@@ -55,7 +55,8 @@ func (d destination) check() error {
 	return nil
 }
 
-// write saves the ssh options for a destination. If the destination is a host's name, it adds the host's address.
+// write saves the ssh options for a destination in a file that ssh reads next. If the user typed the name under which
+// the host is enrolled, such as db1, it adds options that give ssh the host's real address.
 func (l logins) write(d destination, host client.Host, options []string) error {
 	unlock, err := l.lockAndSweep()
 	if err != nil {
@@ -68,8 +69,8 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 		if err != nil {
 			return err
 		}
-		// Keep ssh's default system-wide file in the list. Leave it out on Windows, where any user could create C:\etc
-		// and put keys there.
+		// Setting GlobalKnownHostsFile replaces ssh's default, so list the default file too. Do not do so on Windows,
+		// where any user could create C:\etc and put false host keys there.
 		if !l.env.Windows {
 			file += " /etc/ssh/ssh_known_hosts"
 		}
@@ -86,14 +87,17 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 	}
 
 	address, port := cli.HostAddress(host)
-	// The HostName option below replaces the host's name with its address. If the user recently logged in by that
-	// address, ssh will then also apply the file from that login, so update that file too.
+	// The HostName option below turns a name such as db1 into an address such as 10.0.0.5. If the user recently ran
+	// "ssh 10.0.0.5", the file that we wrote for that login will then match this login too. Rewrite that file with the
+	// current options.
 	dialled := destination{d.account, address, cmp.Or(port, d.port)}
 	if err := l.separatePorts(dialled); err != nil {
 		return err
 	}
 	if path := l.configOf(dialled); path != l.configOf(d) && exists(path) &&
-		host.Token.Pool == "" { // skip pool hosts: another host may have the same address, and the file could be for that host
+		// Leave the file alone if this host is in a pool. Another host may have the same address, and the file could
+		// belong to a login to that host.
+		host.Token.Pool == "" {
 		err = l.writeConfig(dialled, options)
 	}
 
@@ -104,7 +108,8 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 	return errors.Join(err, l.writeConfig(d, options))
 }
 
-// forgetLogin removes the options of an earlier login, whose host keys may no longer be valid.
+// forgetLogin deletes the ssh options that were saved for an earlier login to this destination. They contain host keys
+// that may no longer be valid.
 func forgetLogin(env *cli.Env, d destination) {
 	l, _ := loginsOf(env) // without a home directory there is nothing to remove
 	os.Remove(l.configOf(d))
@@ -133,9 +138,11 @@ func (l logins) portsMarkOf(d destination) string {
 	return l.configOf(destination{d.account, d.host, defaultPort}) + ".ports"
 }
 
-// separatePorts handles hosts that share an address and differ only by port. The per-login ssh_config file for port 22
-// normally matches any port, because checking the port makes ssh start a shell. When a login uses another port,
-// separatePorts adds the port check to that file. The caller must hold the lock.
+// separatePorts stops a login to a port such as 2222 from using the options that were saved for port 22, which may be a
+// different host at the same address.
+//
+// The saved file for port 22 normally matches any port, because ssh has to start a shell to check the port.
+// separatePorts adds that check to the file when another port is used. The caller must hold the directory's lock.
 func (l logins) separatePorts(d destination) error {
 	if d.port == defaultPort || l.env.Windows {
 		return nil
@@ -161,8 +168,8 @@ func (l logins) renew(path, text string) error {
 	return cli.WriteFile(path, []byte(text), 0o600)
 }
 
-// lockAndSweep locks the directory and removes old files. The lock keeps it from removing a file that another login has
-// just renewed.
+// lockAndSweep locks the directory and removes the files that are older than loginFileLife. Without the lock, a
+// concurrent login could refresh a file just after we found it too old, and we would still remove it.
 func (l logins) lockAndSweep() (unlock func(), err error) {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return nil, err
@@ -206,8 +213,9 @@ func (l logins) note(name string) error {
 	return cli.WriteFile(filepath.Join(l.dir, name), nil, 0o600)
 }
 
-// notePrepared records that pim-ssh match has already run for this ssh process, so that a second run does not repeat
-// its work and error messages. Call it after write, which creates the directory.
+// notePrepared records that pim-ssh match has run for this ssh process. ssh may run pim-ssh match twice for one login,
+// and the second run should not repeat the work or the error messages. Call logins.write first, because that creates
+// the directory.
 func (l logins) notePrepared(pid int, account statement.Account) error {
 	return os.WriteFile(filepath.Join(l.dir, keys.LoginName(account, strconv.Itoa(pid))), nil, 0o600)
 }

@@ -22,8 +22,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Requester lets the user request one of some roles on a host, or resume a pending request, and waits for the grant.
-// It returns term.ErrNoChoice if they decline, or are eligible for none.
+// Requester is a callback for a login that lacks a grant. It prompts the user to request one of the given roles on the
+// host, or resumes their pending request, and then waits for the grant. It returns term.ErrNoChoice if the user
+// declines, or is not eligible for any of the roles.
 type Requester func(ctx context.Context, c *cli.Connection, host client.Host, roles []statement.RoleName, pending *client.Request) error
 
 // MatchCommand is pim-ssh match.
@@ -107,7 +108,8 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 	return nil
 }
 
-// prepareLogin writes the options for a destination. It returns cli.ErrNo if ssh needs none.
+// prepareLogin writes the file of options, such as the certificate and the host's keys, that ssh will use for this
+// login. It returns cli.ErrNo if ssh needs no options from us, for example because the host is not enrolled.
 func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	caller := findCaller()
 	if isAccessSSH(env, caller.pid) {
@@ -122,7 +124,9 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 		return err
 	}
 
-	if a.logins.wasPrepared(caller.pid, d.account) { // Match final makes ssh read its configuration twice
+	// This may be the second run for the same login, because ssh reads its configuration twice if that contains "Match
+	// final". If so, reuse what the first run saved.
+	if a.logins.wasPrepared(caller.pid, d.account) {
 		if err := a.findHost(d); err != nil {
 			return err
 		}
@@ -177,7 +181,9 @@ const brokerTimeout = 5 * time.Second
 func (a *attempt) findIdentity(ctx context.Context, account statement.Account, request Requester) (identity, error) {
 	isOwn := account == a.OwnAccount() && isListed(a.Connection)
 	if !isOwn && !a.hasRole(account) {
-		a.updateBriefly(ctx) // the role, or the host's label, may be new
+		// No role seems to allow this login, but our copy of the policy may be outdated. A newer revision may have
+		// added such a role, or a label on the host.
+		a.updateBriefly(ctx)
 	}
 	if !a.hasRole(account) {
 		return identity{}, nil
@@ -201,7 +207,7 @@ func (a *attempt) findIdentity(ctx context.Context, account statement.Account, r
 	return saved, err
 }
 
-// hasRole reports whether any role gives an account on the host.
+// hasRole reports whether any role in the policy allows a login to the given account on a.host.
 func (a *attempt) hasRole(account statement.Account) bool {
 	return len(rolesOpening(a.Connection, a.host, account)) > 0
 }

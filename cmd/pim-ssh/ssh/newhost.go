@@ -12,10 +12,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// learnNewHost fetches a host that this computer has not saved, but expects to be enrolled. That is a host in a pool, a
-// host that this user just added, or one whose saved copy was lost.
+// learnNewHost fetches a host from the brokers if we have no saved copy of it, but expect it to be enrolled. There are
+// three such cases: its name belongs to a host pool, this user has just run "host add" for it, or its saved copy was
+// lost.
 //
-// If the brokers do not return the host, ssh must still reject unknown keys for it. Otherwise a dishonest broker could
+// Even if the brokers do not return the host, ssh must reject unknown keys for it. Otherwise a dishonest broker could
 // hide the host, and ssh might accept an impostor's key.
 func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	name := d.hostName()
@@ -74,7 +75,7 @@ func (a *attempt) recoverHost(ctx context.Context, address string) error {
 	}
 	hasAddress := func(host hoststore.Summary) bool { return slices.Contains(host.Names, hostaddr.Normalize(address)) }
 	if err == nil && !slices.ContainsFunc(a.SavedHosts(""), hasAddress) && !isLost(a.Env, address) {
-		return nil // the host was removed by an operator and not lost, so there is nothing to recover
+		return nil // Nothing is damaged or lost. The host is missing because an operator removed it, so there is nothing to recover.
 	}
 	enrolled, err := a.fetchHosts(ctx, brokerTimeout, address)
 	if err != nil || len(enrolled) > 0 {
@@ -83,13 +84,15 @@ func (a *attempt) recoverHost(ctx context.Context, address string) error {
 	return cli.Missing("pim-ssh login --setup", "ssh's configuration lists %s as enrolled, but the brokers do not", address)
 }
 
-// isAdded reports whether this user has created a join code for the destination, and ssh has not seen that host yet.
+// isAdded reports whether this user has run "pim-ssh host add" for the destination, and has not connected to the new
+// host since it joined.
 func isAdded(env *cli.Env, d destination) bool {
 	added, err := env.SavedLines(invite.Host)
 	return err == nil && slices.Contains(added.Names(), d.savedAs(added))
 }
 
-// savedAs returns the name under which the destination's join code would be saved.
+// savedAs returns the key for looking up the destination among the join codes that "pim-ssh host add" has saved. That
+// is its address if a code is saved under the address, and otherwise its host name.
 func (d destination) savedAs(added cli.SavedLines) string {
 	if key := cli.AddressKey(d.address()); slices.Contains(added.Names(), key) {
 		return key
@@ -99,7 +102,7 @@ func (d destination) savedAs(added cli.SavedLines) string {
 
 // knownNames returns the hosts for which ssh runs pim-ssh match.
 func knownNames(env *cli.Env, state string) []string {
-	// This fails only without a state directory, and the caller has already found that directory.
+	// Ignore the error. SavedLines fails only if there is no state directory, and the caller has already found one.
 	added, _ := env.SavedLines(invite.Host)
 	return append(client.SeenHostNames(state), added.Names()...)
 }

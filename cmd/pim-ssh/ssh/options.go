@@ -8,18 +8,21 @@ import (
 )
 
 var (
-	// valueOption matches a group of ssh(1) flags whose last flag takes a value. It captures that flag's letter and any
-	// attached value.
+	// valueOption matches an ssh argument that ends in a flag which takes a value, such as -p, -p22 or -vp22. It
+	// captures that flag's letter ("p"), and the value if it is in the same argument ("22").
 	valueOption = text.LazyRegexp(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
-	// noLoginOption matches a group of flags that contains -G (print the configuration) or -O (control a master).
+	// noLoginOption matches the ssh flags that do not log in, even when combined with others as in -vG. They are -G,
+	// which prints the configuration, and -O, which controls a shared connection.
 	noLoginOption = text.LazyRegexp(`^-[46AaCfgKkMNnqsTtVvXxYy]*[GO]`)
 	userSetting   = text.LazyRegexp(`^(?i:user)[ =]+"?([^"]+)"?$`)
-	// ownFlag matches the flags of pim-ssh itself, with their values attached.
+	// ownFlag matches a flag that is meant for pim-ssh instead of ssh, such as --json or -q. If the flag has a value,
+	// that must be in the same string, as in -ojson.
 	ownFlag = text.LazyRegexp(`^(--.*|-[qh]|-q?o=?(json|text))$`)
 )
 
-// HostFirst rewrites the command line "ssh OPTIONS HOST …", as rsync and git write it, to "ssh HOST OPTIONS …", which
-// Command parses. An account in -l or -o User goes before the host. It returns other command lines unchanged.
+// HostFirst rewrites the arguments "ssh OPTIONS HOST …" to "ssh HOST OPTIONS …". rsync and git use the first order, but
+// our ssh subcommand expects the second. If the options name an account, with -l or -o User, HOST becomes ACCOUNT@HOST.
+// The arguments of other subcommands are returned unchanged.
 func HostFirst(args []string) []string {
 	command := slices.IndexFunc(args, func(arg string) bool { return !ownFlag().MatchString(arg) })
 	if command < 0 || args[command] != "ssh" {
@@ -43,7 +46,9 @@ func HostFirst(args []string) []string {
 		return own
 	}
 	host := rest[0]
-	if account := accountIn(options); account != "" { // ssh takes the first account that it reads
+	// An account in the options replaces any account in ACCOUNT@HOST. ssh would do the same, because it uses the first
+	// account on its command line.
+	if account := accountIn(options); account != "" {
 		host = account + "@" + host[strings.LastIndex(host, "@")+1:]
 	}
 	return slices.Concat(own, []string{host}, options, rest[1:])
@@ -57,7 +62,8 @@ func optionLength(option string) int {
 	return 1
 }
 
-// accountIn returns the first account that the options at the start of args name, or "".
+// accountIn returns the account from the first -l or -o User option in ssh's arguments, or "". It stops at the first
+// argument that is not an option.
 func accountIn(args []string) string {
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "--" {
 		length := min(optionLength(args[0]), len(args))

@@ -10,17 +10,20 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// This file handles logins to the user's personal account, which may work with their ordinary SSH keys and no grant. If
-// there is a grant, ssh offers its certificate in addition to those keys. If there is none, a user who is listed in the
-// policy just tries the login, without being asked to request a role or wait for approval.
+// This file handles logins to the user's personal account. Unlike the accounts that roles name, that account may accept
+// the user's ordinary SSH keys without a grant.
+//
+// If the user has a grant, ssh offers both its certificate and the ordinary keys. If a user who is listed in the policy
+// has no grant, ssh simply tries the login. We do not prompt them to request a role or wait for approval.
 
 func isListed(c *cli.Connection) bool {
 	_, listed := c.Policy().People[c.Person()]
 	return listed
 }
 
-// ownIdentity asks the brokers for a grant to log in to the user's personal account. It is called if this computer has
-// no certificate for that account. It skips the brokers if none of the user's roles could give such a grant.
+// ownIdentity is for a login to the user's personal account, when this computer has no certificate for it. It checks
+// with the brokers whether the user has a grant for that account, and if so fetches the certificate. It contacts the
+// brokers only if the user may request a non-emergency role for that account.
 func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (identity, error) {
 	none := identity{account: account}
 	if roleFor(a.Connection, a.host, account) == "" || !a.updateBriefly(ctx) {

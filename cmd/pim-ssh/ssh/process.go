@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// sshProcess is the ssh that a login is prepared for.
+// sshProcess describes the ssh process whose login we are preparing.
 type sshProcess struct {
 	pid  int
 	args []string // without the program name; nil if unknown
@@ -47,8 +47,9 @@ func (s sshSettings) first(keyword string) string {
 // endless recursion.
 const askingSSH = "PIM_SSH_ASKING_SSH"
 
-// preparedSSH is the environment variable that holds the PID of the ssh that pim-ssh access ssh has configured. A
-// second ssh, started for a ProxyJump, has another PID and still needs pim-ssh match.
+// preparedSSH is an environment variable that "pim-ssh access ssh" sets to the PID of the ssh that it runs. That ssh
+// already has its options, so pim-ssh match skips it. A simple on/off value would not do, because a second ssh that is
+// started for a ProxyJump still needs pim-ssh match.
 const preparedSSH = "PIM_SSH_PREPARED_SSH"
 
 func isAccessSSH(env *cli.Env, pid int) bool { return env.Getenv(preparedSSH) == strconv.Itoa(pid) }

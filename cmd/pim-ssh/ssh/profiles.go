@@ -27,7 +27,8 @@ func profileFlag(env *cli.Env) string {
 	return " --profile " + env.Profile
 }
 
-// otherDeployments returns the other profiles, and the deployments that were set up with another XDG_STATE_HOME.
+// otherDeployments returns an Env for each other deployment that the user has joined. Those are the other profiles, and
+// any setups under a different XDG_STATE_HOME, which it finds through our Include line in the user's ssh_config.
 func otherDeployments(env *cli.Env) (others []*cli.Env) {
 	for _, name := range env.Profiles() {
 		if name != env.ProfileName() {
@@ -51,8 +52,8 @@ func otherDeployments(env *cli.Env) (others []*cli.Env) {
 		if path == own || path != filepath.Clean(file) || !exists(path) {
 			continue
 		}
-		// Skip a state directory that belongs to our own deployment. Machines that share a home directory may each have
-		// their own state directory for it.
+		// Count this state directory only if it is for a different deployment. Machines that share a home directory may
+		// each have a separate state directory for the same deployment.
 		if theirs := deploymentOf(other); !theirs.IsZero() && theirs != deploymentOf(env) {
 			others = append(others, other)
 		}
@@ -89,9 +90,11 @@ func Program(env *cli.Env) string {
 	return command
 }
 
-// stayInProfile keeps pim-ssh access ssh within the current deployment. If another deployment has a host of the same
-// name, it returns an option that disables connection sharing, so that ssh cannot reuse a connection to the wrong host.
-// It also sets PIM_SSH_PROFILE, so that logins to jump hosts use this profile too.
+// stayInProfile stops "pim-ssh access ssh" from reaching a host of another deployment that the user has joined.
+//
+// If another deployment has a host of the same name, it returns an ssh option that disables connection sharing, so that
+// ssh cannot reuse an open connection to that other host. It also sets PIM_SSH_PROFILE, so that logins to jump hosts
+// use the current profile too.
 func stayInProfile(env *cli.Env, host statement.HostName) []string {
 	for _, other := range otherDeployments(env) {
 		os.Setenv(cli.ProfileVariable, env.ProfileName())
@@ -102,7 +105,8 @@ func stayInProfile(env *cli.Env, host statement.HostName) []string {
 	return nil
 }
 
-// matchInProfile calls match if the login is clearly meant for this profile, and stops ssh if it is ambiguous.
+// matchInProfile works out which profile (deployment) a login is for, and calls match if it is the current one. If the
+// host could belong to several profiles, it prints an error and makes ssh abort.
 func matchInProfile(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	err := checkMeant(ctx, env, d)
 	if err == nil {
@@ -131,8 +135,9 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 
 	var candidates, chosen []string
 	for _, e := range append(others, env) {
-		// Do not match if some profile has already handled this ssh process. That profile replaced the host's name with
-		// its address, and ssh now asks about the address, which another deployment may use too.
+		// Answer "not our host" if any profile has already prepared this ssh process's login. That profile replaced the
+		// host's name with its address, so ssh is now asking again about the address. Another deployment may have a
+		// host at the same address, and must not take over the login.
 		if l, _ := loginsOf(e); caller.args != nil && l.wasPrepared(caller.pid, d.account) {
 			return cli.ErrNo
 		}
@@ -164,7 +169,8 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 // isBackup reports whether a profile is only a copy of another's state directory.
 func isBackup(other, env *cli.Env) bool {
 	path, _ := includedPath(other)
-	// A generated ssh_config contains its own path. In a copied directory, it still has the original's path.
+	// A generated ssh_config contains its own path. If the file contains some other path instead, its directory was
+	// copied from there.
 	included, _ := os.ReadFile(path)
 	return other != env && !strings.Contains(string(included), quotePath(path)) && deploymentOf(other) == deploymentOf(env)
 }
@@ -178,7 +184,8 @@ func mayHaveHost(env *cli.Env, d destination) bool {
 	if err != nil {
 		return true
 	}
-	// Ignore a read error. The host then counts as ours, unless CheckNotRemoved below finds that it was removed.
+	// Ignore a read error. We then assume that the host belongs to this deployment, unless CheckNotRemoved below finds
+	// that it was removed.
 	known, _ := c.KnownHosts(d.address())
 	_, inPool := c.Policy().PoolOf(d.host)
 	return len(known) > 0 || inPool || c.CheckNotRemoved(d.address()) == nil
@@ -198,7 +205,9 @@ func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error
 
 	ownerFile := socket + ".profile"
 	if !exists(socket) {
-		_ = cli.WriteFile(ownerFile, []byte(env.ProfileName()), 0o600) // if this fails, ssh cannot create the socket either
+		// Ignore the error. If we cannot write to this directory, ssh cannot create its socket there either, so no
+		// connection will be shared.
+		_ = cli.WriteFile(ownerFile, []byte(env.ProfileName()), 0o600)
 		return nil
 	}
 	if owner, _ := os.ReadFile(ownerFile); string(owner) != env.ProfileName() {
@@ -208,11 +217,12 @@ func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error
 	return nil
 }
 
-// stopSSH makes ssh abort the login, by killing this process. ssh gives up only if its Match exec command dies of a
-// signal. After any normal exit it would continue, and might reuse a shared connection.
+// stopSSH makes ssh abort the login. To do so, this process kills itself, because ssh gives up only if its "Match exec"
+// command dies of a signal. After a normal exit with any code, ssh would continue, and might reuse a shared
+// (ControlMaster) connection.
 //
-// Windows has neither signals nor shared connections. There, stopSSH removes the host's keys from ssh's options, so
-// that strict host key checking stops the login.
+// Windows has neither signals nor shared connections. There, stopSSH deletes the saved options that contain the host's
+// keys. ssh then does not recognise the host, so strict host key checking stops the login.
 func stopSSH(env *cli.Env, d destination) error {
 	if env.Windows {
 		forgetLogin(env, d)

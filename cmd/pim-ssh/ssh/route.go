@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/client/hostaddr"
 )
 
-// Route returns the address that the user's own ssh_config gives a destination, and whether ssh reaches it through a
-// ProxyJump or ProxyCommand. A port in the destination overrides that of the configuration.
+// Route resolves a destination, such as an ssh alias, to HOST:PORT using the user's own ssh_config. It also reports
+// whether ssh would connect through a ProxyJump or ProxyCommand. If the destination includes a port, that overrides the
+// Port setting in ssh_config.
 func Route(ctx context.Context, destination string) (address string, isProxied bool) {
 	host, port := hostaddr.Split(destination)
 	entry := hostEntryOf(ctx, host, nil)

@@ -102,9 +102,12 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	return nil
 }
 
-// addInclude makes the user's ssh_config include our generated file, unless the user has already written such an
-// Include. If ssh already reads the generated file, a failure to edit ssh_config is ignored. That lets a read-only
-// ssh_config work, even one that includes the path from release 0.2.0 (formerIncludedPath).
+// addInclude adds an Include line for our generated file to the user's ssh_config, unless the user has written one by
+// hand.
+//
+// If ssh already reads the generated file, it is not an error if ssh_config cannot be edited. Setup therefore works
+// with a read-only ssh_config. That holds even if ssh_config includes only the file from release 0.2.0, because that
+// file is rewritten to include the new one.
 func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	former, err := formerIncludedPath(env)
 	if err != nil {
@@ -140,8 +143,9 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	return nil
 }
 
-// shows reports whether ssh has read the generated ssh_config at the given path. s must be the settings for probeHost,
-// for which that file sets IdentityFile to its own path.
+// shows reports whether ssh has read our generated ssh_config, whose path is in the included argument. s must be the
+// output of ssh -G for the dummy host probeHost. The generated file sets that host's IdentityFile to the file's own
+// path, so we look for that path in s.
 func (s sshSettings) shows(included string) bool {
 	return slices.Contains(s["identityfile"], filepath.ToSlash(included))
 }
@@ -178,8 +182,10 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 
 // removedJSON is what `setup --remove --json` prints.
 type removedJSON struct {
-	Config  string `json:"config"`
-	Removed bool   `json:"removed"` // if false, the Include line is still in the Config file, but has no effect
+	Config string `json:"config"`
+	// Removed is false if our Include line could not be removed from the user's ssh_config. The line has no effect,
+	// because the files that it includes are deleted.
+	Removed bool `json:"removed"`
 }
 
 // RemoveSetup undoes Setup.
@@ -209,7 +215,7 @@ func RemoveSetup(env *cli.Env) error {
 
 // IsSetUp reports whether the user has run pim-ssh login --setup.
 func IsSetUp(env *cli.Env) bool {
-	included, _ := includedPath(env) // neither file exists without a home directory
+	included, _ := includedPath(env) // Ignore both errors. They mean that there is no home directory, and then neither file exists.
 	former, _ := formerIncludedPath(env)
 	return exists(included) || exists(former)
 }
@@ -230,8 +236,9 @@ func formerIncludedPath(env *cli.Env) (string, error) {
 	return filepath.Abs(filepath.Join(dir, "ssh_config"))
 }
 
-// includeArgument quotes a path for an Include line. It uses ~ where possible, so that machines with different home
-// directories can share an ssh_config. Git's ssh on Windows only finds the file in that form.
+// includeArgument quotes a path for an Include line. It writes a path in the home directory as ~/…, for two reasons.
+// Machines with different home directories can then share an ssh_config, and Git's ssh on Windows would not find the
+// file by its full path.
 func includeArgument(env *cli.Env, path string) string {
 	if below, err := filepath.Rel(env.Getenv("HOME"), path); err == nil && filepath.IsLocal(below) && !env.OtherHome {
 		path = "~/" + below
@@ -269,7 +276,7 @@ func withLast(config, lines string) string {
 	return config + lines
 }
 
-// includedFiles returns the arguments of the Include that setup added.
+// includedFiles returns the file names on the Include line that setup added to the user's ssh_config.
 func includedFiles(config string) []string {
 	if lines := includeLines().FindStringSubmatch(config); lines != nil {
 		return includedFile().FindAllString(lines[1], -1)
@@ -277,9 +284,11 @@ func includedFiles(config string) []string {
 	return nil
 }
 
-// withInclude updates our Include line at the end of an ssh_config. It adds file, unless that is "", and removes the
-// dropped files. Other files on the line stay, because they may belong to another machine that shares this ssh_config.
-// ssh ignores included files that do not exist.
+// withInclude returns the text of an ssh_config with our Include line updated. It adds the "file" argument to the line,
+// unless that is empty, and removes the paths in "dropped".
+//
+// Any other paths stay, because they may belong to another machine that shares this ssh_config. That is harmless,
+// because ssh ignores included files that do not exist.
 func withInclude(config, file string, dropped ...string) string {
 	files := slices.DeleteFunc(includedFiles(config),
 		func(other string) bool { return other != file && slices.Contains(dropped, other) })

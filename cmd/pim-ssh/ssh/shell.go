@@ -14,8 +14,9 @@ import (
 // shellTimeout is how long checkShell waits. A shell that is slower than that may still work.
 const shellTimeout = 3 * time.Second
 
-// checkShell returns an error if SHELL cannot run Match exec, which ssh needs for every enrolled host. ssh always uses
-// SHELL for that, does not search PATH for it, and has no setting for another shell.
+// checkShell returns an error if ssh cannot run commands with $SHELL. ssh needs that shell to run pim-ssh match for
+// every login to an enrolled host. The value must be an absolute path, because ssh does not search PATH. ssh has no
+// setting with which we could choose another shell.
 func checkShell(ctx context.Context, env *cli.Env) error {
 	shell := env.Getenv("SHELL")
 	if shell == "" || env.Windows {

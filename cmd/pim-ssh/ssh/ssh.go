@@ -82,16 +82,18 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 		options = a.withoutGrants(ctx)
 	}
 	options = append(options, stayInProfile(env, a.host.Token.Name)...)
-	// Pass the host's keys through KnownHostsCommand instead of a known_hosts file in two cases. In a login without a
-	// grant, only that command would notice that the host has new keys. And if the user has their own
-	// KnownHostsCommand, ours must override it.
+	// We normally give ssh the host's keys in a known_hosts file, but two cases need KnownHostsCommand. One is a login
+	// without a grant, where nothing else would notice that the host's keys have changed. The other is a user who has
+	// set their own KnownHostsCommand, which ours must override.
 	knownHosts, err := a.logins.knownHostsOption(ctx, a.host, id.grant == nil || entry.hasKnownHostsCommand)
 	if err != nil {
 		return err
 	}
 
 	if entry.port != "" && entry.port == hostEntryOf(ctx, probeHost, nil).port {
-		entry.port = "" // a Port setting for all hosts does not override the host's enrolled port
+		// A dummy host gets the same port, so this is the user's default for all hosts. Ignore it, and use the port
+		// that the host enrolled with.
+		entry.port = ""
 	}
 	args := sshArguments(entry, a.host, id.account, knownHosts, options)
 	UpdateHostList(env)
@@ -128,7 +130,7 @@ func (a *attempt) identityFor(ctx context.Context, entry hostEntry, account stat
 // grant working when all brokers are down.
 func (a *attempt) offlineIdentity(entry hostEntry, account statement.Account) (_ identity, err error) {
 	for _, name := range entry.names {
-		known, _ := a.KnownHosts(name) // on error, the caller falls back to onlineIdentity
+		known, _ := a.KnownHosts(name) // Ignore the error. The host is then not found below, and the caller asks the brokers instead.
 		if a.host, err = cli.FindHost(known, name); err == nil {
 			return savedIdentity(a.Connection, a.host, account)
 		}
@@ -179,8 +181,9 @@ func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry 
 	if address != "" && address != asked {
 		entry.names = append(entry.names, address)
 	}
-	// If ssh_config sets a HostName, look that up before the typed name, as plain ssh does. Keep the order if it also
-	// sets a port, because HostName may then be one end of a tunnel.
+	// entry.names now holds the name that the user typed, and then the address from ssh_config. If ssh_config sets a
+	// HostName, try that address first, as plain ssh does. Do not do so if it also sets a port, because the address may
+	// then be just a tunnel, such as localhost:2222.
 	if entry.hostName != "" && entry.port == "" {
 		slices.Reverse(entry.names)
 	}

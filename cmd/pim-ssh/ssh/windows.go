@@ -24,7 +24,8 @@ func windowsCommand(program string) (string, error) {
 	return filepath.ToSlash(program), checkPaths(special, program)
 }
 
-// unquoteLogin removes the single quotes around the argument of pim-ssh match, which cmd.exe passes on.
+// unquoteLogin removes the single quotes around the ACCOUNT@HOST argument of pim-ssh match. Our ssh_config quotes that
+// argument for the shell, but on Windows, cmd.exe does not strip single quotes.
 func unquoteLogin(env *cli.Env, login string) string {
 	if env.Windows {
 		return strings.Trim(login, "'")

@@ -1,7 +1,8 @@
-// Package sudo implements pim-ssh sudo, which runs on a host and needs no key there. It asks the host's agent whether
-// a command may run, shows the code that the user confirms on their workstation, and executes sudo once the request is
-// granted.
+// Package sudo implements pim-ssh sudo, with which a user requests sudo access while logged in to a host, without
+// having their key there. The command asks pim-hostd whether the user's command may run. If that needs a grant, it
+// shows a code, which the user confirms on their workstation to make the request. Once the request is granted, it runs
+// the real sudo.
 //
-// It never decides anything: the agent does, and sudo checks with the agent again. It accepts answers only from an
-// agent that runs as root. Read sudo.go first.
+// This package makes no access decisions. pim-hostd does, and the real sudo checks with pim-hostd again. Answers are
+// accepted only from a pim-hostd that runs as root. Read sudo.go first.
 package sudo

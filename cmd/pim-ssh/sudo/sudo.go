@@ -92,7 +92,8 @@ func run(ctx context.Context, env *cli.Env, words []string, options options) err
 	return cli.Exec("sudo", "apt install sudo", append([]string{"-u", options.account, "--"}, command...))
 }
 
-// awaitPermission returns once the host would let the command run.
+// awaitPermission asks pim-hostd whether the user may run the command. If they need a grant first, it prints the code
+// for pim-ssh confirm, and waits until the command is allowed.
 func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error {
 	answer, err := askHost(env, question)
 	if err != nil {
@@ -198,7 +199,8 @@ func accountName(env *cli.Env) string {
 // securePath is where sudo looks for commands on Debian, whatever PATH says.
 const securePath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// completeCommands completes the first word with the commands in sudo's own directories, and the others with files.
+// completeCommands provides shell completion for pim-ssh sudo. For the command name, it offers the programs in
+// securePath. For that command's arguments, it lets the shell offer file names.
 func completeCommands(_ *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) > 0 || strings.Contains(typed, "/") {
 		return nil, cobra.ShellCompDirectiveDefault

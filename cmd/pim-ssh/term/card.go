@@ -14,9 +14,10 @@ const (
 // Weight is how important a field is for a user's decision. Piped output and --verbose show all fields.
 type Weight int
 
-// The weights of card fields. A prompt shows the most important fields last, so that they cannot scroll away.
+// Fields with a negative weight can be hidden. In a confirmation prompt, fields with a positive weight are moved to the
+// end, so that they cannot scroll off the screen.
 const (
-	Detail     Weight = -2 // hidden on a terminal
+	Detail     Weight = -2 // shown only in piped output, or with --verbose
 	Background Weight = -1 // hidden in prompts
 	Notable    Weight = 1
 	Decisive   Weight = 2

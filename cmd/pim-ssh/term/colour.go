@@ -9,7 +9,7 @@ type Tone int
 const (
 	Normal  Tone = iota
 	Bold         // text that the user should read first
-	Good         // active, ready, verified
+	Good         // success, or a state such as active, ready or verified
 	Waiting      // pending, or needs attention
 	Danger       // denied, failed, or access as root
 	Faint        // ended, or of little interest

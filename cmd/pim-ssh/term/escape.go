@@ -18,7 +18,9 @@ const marksInARow = 2
 // Backslashes are doubled, so that the input cannot imitate an escape sequence. Escaping the result again is safe.
 func Escape(text string) string {
 	var b strings.Builder
-	marks := marksInARow // escape a leading combining mark, which would attach to the preceding output
+	// Count consecutive combining marks, such as accents. Start at the limit, so that a mark at the very start of the
+	// text is escaped. It would otherwise attach to whatever was printed before.
+	marks := marksInARow
 	for len(text) > 0 {
 		r, size := utf8.DecodeRuneInString(text)
 		switch {

@@ -36,8 +36,10 @@ func (t *Terminal) PastedLines() (lines <-chan string, stop func()) {
 	}
 
 	unbuffered := *before
-	unbuffered.Lflag &^= unix.ICANON | unix.ECHOCTL        // ECHOCTL would show the line break as ^J
-	_ = unix.IoctlSetTermios(tty, setTermios, &unbuffered) // on error, short lines still work
+	// Turn off line editing (ICANON). Turn off ECHOCTL too, or the terminal would echo a pasted line break as ^J.
+	unbuffered.Lflag &^= unix.ICANON | unix.ECHOCTL
+	// Ignore the error. Line editing then stays on, which only limits how long a pasted line can be.
+	_ = unix.IoctlSetTermios(tty, setTermios, &unbuffered)
 
 	pasted := make(chan string)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -53,7 +55,8 @@ func (t *Terminal) PastedLines() (lines <-chan string, stop func()) {
 	}
 }
 
-// inForeground reports whether this process can use the terminal. The kernel stops a background job that tries.
+// inForeground reports whether this process is the terminal's foreground job. A background job must not read or
+// configure the terminal, because the kernel would suspend it.
 func inForeground(tty int) bool {
 	group, err := unix.IoctlGetInt(tty, unix.TIOCGPGRP)
 	return err == nil && group == unix.Getpgrp()

@@ -4,11 +4,15 @@ import (
 	"strings"
 )
 
-// quiet is the width, in modules, of the light border that scanners need around a QR code.
+// quiet is the width of the blank border (the "quiet zone") that scanners need around a QR code. Its unit is one square
+// of the code.
 const quiet = 4
 
-// Picture draws a QR code with some lines of text below it, or only the text if dark is empty. It writes to /dev/tty so
-// that the secret cannot end up in a file. It returns ErrNoInput if prompts are not possible.
+// Picture draws a QR code with some lines of text below it. dark[row][column] is true for each dark square; if dark is
+// empty, only the text is shown.
+//
+// The output goes to /dev/tty, because it contains a secret that must not be redirected to a file. Picture returns
+// ErrNoInput if prompts are not possible.
 func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	if t.opt.NoInput {
 		return ErrNoInput

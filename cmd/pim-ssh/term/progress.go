@@ -34,7 +34,9 @@ func (t *Terminal) Progress(task string, total uint64) *Progress {
 		progressbar.OptionSetDescription(Escape(task)),
 		progressbar.OptionSetWidth(progressWidth),
 		progressbar.OptionThrottle(progressRedraw),
-		progressbar.OptionSetSpinnerChangeInterval(0), // start no goroutine, so the bar is redrawn only when it advances
+		// An interval of 0 stops the library from starting a goroutine for animation. The bar is then redrawn only when
+		// it advances.
+		progressbar.OptionSetSpinnerChangeInterval(0),
 		progressbar.OptionSetPredictTime(false),
 		progressbar.OptionShowCount(),
 		progressbar.OptionClearOnFinish(),

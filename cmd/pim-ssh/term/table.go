@@ -10,7 +10,7 @@ import (
 
 const (
 	columnGap = "  "
-	// minColumn is the narrowest that a column is made in order to fit a terminal.
+	// When a table is shrunk to fit the terminal, no column is narrowed to fewer than minColumn characters.
 	minColumn = 6
 	// In a pipe, cells are cut at these widths. Scripts depend on that layout.
 	pipeColumn, pipeLastColumn = 40, 80

@@ -31,7 +31,8 @@ type Options struct {
 type Terminal struct {
 	// Rewrite is applied to what Info and Warn print. Results stay exactly as they are.
 	Rewrite func(string) string
-	// LocalTimes is applied to the lines of cards, except users' text and commands.
+	// LocalTimes converts the timestamps in a line of a card to local time. It is not applied to text that a user
+	// wrote, or to commands.
 	LocalTimes func(string) string
 
 	out, messages io.Writer
@@ -59,8 +60,8 @@ func (t *Terminal) Result(format string, args ...any) {
 	t.print(t.out, line)
 }
 
-// Value prints an ID to stdout, for scripts to capture. On a terminal, the ID is printed only with --quiet or
-// --verbose.
+// Value prints a bare ID to stdout, for scripts to capture. If stdout is a terminal, it prints nothing, unless --quiet
+// or --verbose is set.
 func (t *Terminal) Value(id any) {
 	if t.opt.Quiet || !t.ShortResults() {
 		t.Result("%s", id)
@@ -95,8 +96,8 @@ func (t *Terminal) Warn(format string, args ...any) {
 	t.print(t.messages, wrapMessage(format, t.Rewrite(t.line(t.opt.Colour, format, args)), t.opt.WrapMessages))
 }
 
-// Bytes writes to stdout bytes meant for a program (known_hosts lines, a public certificate, YAML): line breaks and
-// tabs stay, everything else unsafe is escaped.
+// Bytes writes text to stdout for another program to read, such as known_hosts lines, a certificate or YAML. It keeps
+// line breaks, tabs and backslashes, but escapes all other characters that are unsafe on a terminal.
 func (t *Terminal) Bytes(text []byte) {
 	t.clearProgress()
 	for line := range strings.Lines(string(text)) {
@@ -129,7 +130,8 @@ func escapeKeepingBackslash(text string) string {
 	return strings.Join(parts, `\`)
 }
 
-// JSON writes v to stdout as one line of JSON in which nothing can disturb a terminal.
+// JSON writes v to stdout as one line of JSON. Control characters and invisible characters are escaped, so the line is
+// safe to show on a terminal.
 func (t *Terminal) JSON(v any) error {
 	encoded, err := json.Marshal(v, json.Deterministic(true))
 	if err != nil {
@@ -150,11 +152,11 @@ func JSONLines[T any](t *Terminal, items []T) error {
 	return nil
 }
 
-// maxWarned is how many lines WarnSome prints before it counts the rest.
+// maxWarned is the maximum number of lines that WarnSome lists. The rest are summarised as "and N more".
 const maxWarned = 10
 
-// WarnSome prints up to maxWarned lines, indented. If there are more, it suggests a command that lists them, which the
-// caller passes as the last argument.
+// WarnSome prints up to maxWarned lines, indented. If there are more, it prints their number, followed by the "all"
+// argument, which should be a command that lists them all.
 func (t *Terminal) WarnSome(lines []string, all string) {
 	for _, line := range lines[:min(len(lines), maxWarned)] {
 		t.Warn("  %s", line)

@@ -17,21 +17,26 @@ const (
 	glue = "\x00"
 )
 
-// copyable matches text that should not be wrapped, because users may copy it. Mainly that is a whole command, up to
-// the next comma, semicolon or full stop. The command must start the line or follow ": ", "run " or "then "; the first
-// group captures that prefix. It also matches a command name such as "pim-ssh host add" anywhere, and the start of a
+// copyable matches text that must not be wrapped, because users may copy it.
+//
+// Its first three lines match a whole command, up to the next comma, semicolon or full stop. The command must be at the
+// start of the text, or follow ": ", "run " or "then ". Group 1 captures that prefix.
+//
+// Its last line matches two things anywhere in the text: a command name such as "pim-ssh host add", and the start of a
 // public key.
 var copyable = text.LazyRegexp(`(^ *|: |\brun |\bthen )([A-Z_]+=\S+ )*` +
 	`(pim-\w+|ssh|ssh-\w+|sudo|systemctl|journalctl|chmod|chown|eval|export|gpasswd|grep|mkdir|mount|mv|rm|sed|visudo) ` +
 	`("[^"]*"|'[^']*'|; (pim-|systemctl)|[,;.]\S|[^,;.])*` +
 	`|pim-(ssh|hostd|brokerd)( [a-z-]+){1,2}|\S+ AAAA`)
 
-// announcesCommand matches a format that contains a command or a hint, or that ends like "next: %s".
+// announcesCommand matches the format string of a message that suggests a command. Such a format contains "pim-" or
+// "try: ", or ends in something like "run: %s".
 var announcesCommand = text.LazyRegexp(`pim-|try: |\b(next|run|with|it|keys|policy|block|more|time|that): %s$`)
 
-// Wrap breaks escaped text between words to fit a width. A width of 0 turns wrapping off. Continuation lines get the
-// first line's indentation plus the indent argument. Commands and long words are never broken, so that they can be
-// copied.
+// Wrap word-wraps text that is already escaped, so that it fits the given number of columns. If columns is 0, it does
+// nothing. Each added line is indented like the first, plus the string in indent.
+//
+// So that users can copy them, long words are never broken, and commands are kept whole where glueCommands allows.
 func Wrap(safe string, columns int, indent string) string {
 	if columns == 0 {
 		return safe
@@ -43,7 +48,9 @@ func Wrap(safe string, columns int, indent string) string {
 		margin := row + indent
 		for i, word := range strings.SplitAfter(glueCommands(sentence, columns-len(margin)), " ") {
 			overflows := width(pretty.StripEscape(row+strings.TrimSpace(word))) > columns
-			if overflows && i > 1 && word != "" { // a label such as "try:" never stands alone
+			// Never break right after the first word (i == 1), which could leave a label such as "try:" alone on its
+			// line.
+			if overflows && i > 1 && word != "" {
 				rows = append(rows, row)
 				row = margin
 			}
@@ -62,9 +69,11 @@ func Wrap(safe string, columns int, indent string) string {
 	return strings.ReplaceAll(strings.Join(rows, "\n"), glue, " ")
 }
 
-// wrapMessage wraps a formatted message. It leaves a command that is too long unbroken only if our own format string
-// shows that the message has a command. Otherwise another user could avoid wrapping by making their text look like a
-// command. The overflow would then start a row without indentation, and could pass for our output.
+// wrapMessage wraps a line that was produced from the given format string. A command in the line may overflow the
+// terminal's width, but only if the format string, which we wrote, shows that the message suggests a command.
+//
+// Without that condition, another user could make their text look like a command, so that we would not wrap it. The
+// terminal would then continue the text on an unindented row, where it could pass for our own output.
 func wrapMessage(format, line string, columns int) string {
 	if columns > 0 && announcesCommand().MatchString(format) && !strings.Contains(format, "%q") {
 		line = glueCommands(line, math.MaxInt)

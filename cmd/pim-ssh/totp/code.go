@@ -11,12 +11,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// ForRequest returns the TOTP code for a request, or "" if the role needs none. It prompts if typed is empty.
+// ForRequest returns the TOTP code to send with a request, or "" if the role needs none. The typed argument is the code
+// that the user has already given, for example with --totp. If it is empty, ForRequest prompts for one.
 func ForRequest(ctx context.Context, c *cli.Connection, typed string, r statement.Request) (string, error) {
 	return askCode(ctx, c, typed, r.Role, c.Policy().RequestFactor(r) == policy.TOTP)
 }
 
-// ForApproval returns the code for an approval, as ForRequest does.
+// ForApproval returns the TOTP code to send with an approval, or "" if the role needs none. It prompts unless the user
+// has already given a code in typed.
 func ForApproval(ctx context.Context, c *cli.Connection, typed string, role statement.RoleName) (string, error) {
 	return askCode(ctx, c, typed, role, c.Policy().Roles[role].Factors.Approve == policy.TOTP)
 }

@@ -106,7 +106,8 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 	c.Term.Info("enrolled. Store these recovery codes somewhere other than your phone. Each works once, and they " +
 		"will not be shown again")
 	if err := printRecoveryCodes(c, seed); err != nil {
-		// Fall back to /dev/tty, since this is the only copy of the codes.
+		// Writing to stdout failed, so show the recovery codes directly on the terminal. The user has no other way to
+		// get them.
 		return errors.Join(err, c.Term.Picture(nil, seed.Recovery...))
 	}
 	return nil

@@ -21,7 +21,7 @@ import (
 
 // AcceptOptions are the flags of pim-ssh login that apply to a join code.
 type AcceptOptions struct {
-	Key         string // a key name that keys.Finder understands
+	Key         string // the key to use: a file, or the SHA256:… fingerprint of a key in the ssh-agent
 	SecurityKey bool
 	Yes         bool
 	Timeout     statement.Seconds // 0 means defaultWait
@@ -232,12 +232,12 @@ type acceptedJSON struct {
 	Next       string           `json:"next"`
 }
 
-// setUp makes later commands and ssh work as the user.
+// setUp finishes joining. It saves the user's name and signing key in this computer's settings, and configures ssh.
 func (a *answer) setUp(ctx context.Context) error {
 	env := a.env
 	settings, _ := env.ReadSettings() // a new user has no settings yet
-	// Make the new key the default for signing, unless the user's current default key still works. It does, for
-	// example, if they only added a security key.
+	// Make the new key the default for signing, unless the current default key is still on this computer and in the
+	// policy. For example, a user who only adds a security key keeps their old default.
 	_, lost := env.Keys("").Find(ctx, settings.Key, a.c.Policy().People[a.User].Keys)
 	if settings.Person != a.User || lost != nil {
 		settings = cli.Settings{Person: a.User, Key: a.KeyName}
@@ -280,8 +280,8 @@ func (a *answer) forgetOtherSignIn() error {
 	return nil
 }
 
-// nextCommand suggests a first command, if possible an ssh login for one of the user's roles. That needs no grant yet,
-// because ssh offers to request the role.
+// nextCommand returns a first command to suggest to a new user. If possible, that is an ssh login which one of their
+// roles allows. It does not matter that they have no grant yet, because ssh will prompt them to request the role.
 func nextCommand(ctx context.Context, c *cli.Connection) string {
 	for _, name := range rolesOf(c.Policy(), c.Person()) {
 		role := c.Policy().Roles[name]

@@ -22,7 +22,7 @@ import (
 type addOptions struct {
 	edit                                  policycmd.EditFlags
 	roles, groups, subjects               []string
-	hasRoles                              bool // --role or --group was given, perhaps empty
+	hasRoles                              bool // true if --role or --group was passed, even with an empty value
 	account, keys, passkey                string
 	steward, securityKey, newLine, noWait bool
 	lost, admin, hasKeys                  bool
@@ -173,7 +173,9 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	case o.hasKeys && inv.isForLostComputer():
 		return ch, cli.Usage("add --lost, which replaces them", "the keys of %s's lost computer are still in the policy", inv.user)
 	case o.hasKeys:
-		ch.purpose = newRights // ignore the purpose of any earlier invitation
+		// The steward supplied the keys directly. Reset the purpose to its default, in case an earlier invitation for
+		// this user had another.
+		ch.purpose = newRights
 	case o.newLine && isListed && !inv.isForLostComputer():
 		ch.purpose = secondComputer
 	}

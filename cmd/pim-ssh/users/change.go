@@ -11,14 +11,17 @@ import (
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
 )
 
-// firstRole is the role that pim-ssh init writes. It needs no approval while there is nobody to give one.
+// firstRole is the role that pim-ssh init puts in a new policy. At first it needs no approval, because there is only
+// one user, so nobody could approve.
 const firstRole statement.RoleName = "root"
 
 // purpose is why a user is asked for a key.
 type purpose string
 
 const (
-	newRights      purpose = "" // the user is new and has no key, or needs a security key for the rights that they are getting
+	// newRights is the default purpose. Either the user is new and has no key yet, or they are getting rights that
+	// require a security key.
+	newRights      purpose = ""
 	secondComputer purpose = "second-computer"
 	lostComputer   purpose = "lost-computer" // the new key replaces all of the user's other keys
 )
@@ -29,10 +32,10 @@ type change struct {
 	account  statement.Account
 	keys     []policyfile.PublicKey // the keys to add
 	passkey  policyfile.PublicKey
-	like     statement.Person // an admin whose duties, groups and roles the user gets too
+	like     statement.Person // If set, the user gets the same duties (such as steward), groups and roles as this existing admin.
 	roles    []statement.RoleName
 	groups   []string
-	subjects []string // ISSUER=SUBJECT
+	subjects []string // the user's IDs at identity providers, each as ISSUER=SUBJECT
 	steward  bool
 	purpose  purpose
 	// If not empty, the root role from pim-ssh init is changed to require approval from one of these users.
@@ -87,8 +90,8 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 
 	if ch.steward {
 		e.Append(name, "stewards", "people")
-		// Make the steward an operator too, unless the policy has no permanent operators. In such a policy, users
-		// request a role to become an operator.
+		// Make the new steward an operator too. Skip that if the policy lists no operators, because in such a
+		// deployment users become operators only temporarily, by requesting a role.
 		if len(doc.Operators) > 0 {
 			e.Append(name, "operators")
 		}
@@ -101,8 +104,9 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	return policycmd.SetGroupsAndSubjects(ch.user, ch.groups, ch.subjects)(e, doc)
 }
 
-// factor returns the MFA that the user's key must support for the rights that the change gives. The key of a new
-// computer must also be good enough for the user's existing rights.
+// factor returns the kind of MFA that the user's new key must provide, such as being a security key. That depends on
+// the roles and duties that this change gives them. If the key is for a new computer, the roles and duties that they
+// already have count too.
 func (ch change) factor(doc *policy.Document) policy.FactorKind {
 	var needed []policy.FactorKind
 	if ch.like != "" {

@@ -45,7 +45,9 @@ func (ch *change) readKeys(ctx context.Context, c *cli.Connection, o addOptions)
 }
 
 func remindToBlock(c *cli.Connection, user statement.Person) {
-	if user != c.Person() { // Do not tell stewards to block themselves, because they could then no longer propose this change.
+	// Skip the reminder if the steward is replacing their own keys. If they blocked those keys first, they could no
+	// longer propose this change.
+	if user != c.Person() {
 		c.Term.Warn("this does not block the old keys; if nobody has yet, run this before you sign: pim-ssh block %s --why \"lost computer\"", user)
 	}
 }

@@ -85,7 +85,8 @@ func (inv *invitation) cancelIfRejected(ctx context.Context) error {
 
 func (inv *invitation) isOpen() bool { return inv.Line != "" }
 
-// isForLostComputer reports whether the keys of a lost computer have yet to be replaced.
+// isForLostComputer reports whether this invitation is meant to replace the keys of a lost computer, and the new key is
+// not in the policy yet.
 func (inv *invitation) isForLostComputer() bool {
 	return inv.Purpose == lostComputer && !inv.c.Policy().ListsKey(inv.user, inv.Key)
 }
@@ -94,10 +95,10 @@ func (inv *invitation) policyAtStart() *policy.Document {
 	return inv.c.Chain().Until(inv.Revision).Current()
 }
 
-// isOvertaken reports whether the invitation is out of date, because the user's keys in the policy have changed since
-// it was created. Resuming it could bring back a key that the stewards have removed.
+// isOvertaken reports whether the user's keys in the policy have changed since the invitation was created. Such an
+// invitation must not be resumed, because it could bring back a key that the stewards have removed.
 //
-// The invitation's own change, adding inv.Key, does not count as long as it is in the newest revision.
+// One change does not count: the newest revision may have added inv.Key, which is what this invitation is for.
 func (inv *invitation) isOvertaken() bool {
 	chain := inv.c.Chain()
 	if chain.Place(statement.PolicyRef{Revision: inv.Revision, Hash: inv.line.Pin}) != policy.Known {
@@ -151,7 +152,9 @@ func (inv *invitation) forget() error {
 // invitation as cancelled on the broker, so that the invited user stops waiting.
 func (inv *invitation) cancel(ctx context.Context) error {
 	if inv.isOpen() {
-		_ = inv.putLetter(ctx, true) // the mailbox may have expired, or its broker may be gone
+		// Mark the invitation as cancelled on the broker. Ignore the error, because the broker's copy may have expired,
+		// or that broker may no longer exist.
+		_ = inv.putLetter(ctx, true)
 		inv.c.Term.Info("cancelled the join code for %s", inv.user)
 	}
 	return inv.forget()

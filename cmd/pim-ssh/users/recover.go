@@ -12,9 +12,11 @@ import (
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
 )
 
-// Recover implements pim-ssh login --recovery-key, for a steward who has lost their keys. It joins the deployment from
-// a signed policy file. It then publishes a revision, signed with the custodians' break-glass keys, that replaces the
-// steward's keys with a key on this computer. Running it again does not sign a second revision.
+// Recover implements pim-ssh login --recovery-key, for a steward who has lost their keys.
+//
+// It first connects this computer to the deployment, using a signed policy file. It then publishes a revision that
+// replaces the steward's keys with a key on this computer. The custodians' offline break-glass keys sign that revision.
+// Running the command again does not sign a second revision.
 func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.Settings, flags cli.EditFlags) error {
 	c, err := env.Join(typed, signedPolicy)
 	if err != nil {

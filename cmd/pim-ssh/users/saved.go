@@ -11,7 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// savedFile is a file in the state directory that lets a repeated command continue.
+// savedFile is the path of a JSON file in the state directory that holds an invitation's progress. If "user add" or
+// "login CODE" is interrupted, running it again continues from there.
 type savedFile string
 
 func savedFileAt(env *cli.Env, name ...string) (savedFile, error) {

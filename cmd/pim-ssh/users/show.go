@@ -35,8 +35,9 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 	d := Description{User: user}
 	_, d.Listed = doc.People[user]
 	if d.Listed {
-		// Ignore the current SSO session. If a user logs in with SSO alone, doc hides the rights that the policy gives
-		// them by name, and those must be shown here.
+		// c.Policy() is a view of the policy for the current SSO session. If the user logged in with SSO and without
+		// their listed key, that view hides the rights that the policy gives them by name. We must show those rights,
+		// so switch to the plain policy.
 		doc = doc.As(nil)
 	}
 
@@ -55,8 +56,8 @@ func Describe(c *cli.Connection, user statement.Person) Description {
 				d.eligibility = append(d.eligibility, string(role)+strings.TrimPrefix(e.String(), string(e.Who)))
 			}
 		}
-		// Ask about a very old request, so that fallback approvers count too. They may approve only after a request has
-		// waited for a while.
+		// Decides takes the age of a request, because fallback approvers may approve only after it has waited for a
+		// while. Pass a huge age, so that they count as approvers too.
 		if doc.Decides(user, role, math.MaxInt32) {
 			d.Approves = append(d.Approves, role)
 		}

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// accessPage is who has access right now, as far as the user may see.
+// accessPage is the data for the page that lists who has access right now. It contains only the grants that this user
+// may see.
 type accessPage struct {
 	layout.List[requestview.Summary]
 	Skipped     int

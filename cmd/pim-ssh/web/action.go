@@ -29,12 +29,13 @@ type form struct {
 	// nil.
 	do func(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (next link, err error)
 
-	// onlyGivesUp reports whether do will only deny a request or end the user's own access. A nil function means false.
+	// onlyGivesUp reports whether the submitted form only denies a request or ends the user's own access. For such
+	// actions, one confirmation in the terminal also covers later ones (see consentFor). A nil function means false.
 	onlyGivesUp func(fields url.Values) bool
 }
 
-// stillPending is returned by an action that succeeded, if the request is not granted yet. Its text becomes the page
-// title.
+// stillPending is an error value that does not mean failure. An action returns it if it succeeded, but the request is
+// not granted yet. Its text, such as "Submitted for approval", becomes the page title.
 type stillPending string
 
 func (p stillPending) Error() string { return string(p) }
@@ -146,8 +147,9 @@ func backTo(f form, fields url.Values) string {
 	return f.view + "?" + kept.Encode()
 }
 
-// act runs a form's action on a new broker connection, as a CLI command would. It calls the settled callback when there
-// is something to show in the browser: before it prompts the user, and when it finishes.
+// act runs the action of a submitted form, on a new broker connection as a CLI command would. It calls settled() to
+// tell the waiting HTTP handler that there is something to show. That happens just before the user is asked to confirm,
+// and again when the action finishes.
 func (s *server) act(ctx context.Context, id int, f form, fields url.Values, settled func()) {
 	defer settled()
 	s.keyboard.Lock()
@@ -199,7 +201,8 @@ func (s *server) act(ctx context.Context, id int, f form, fields url.Values, set
 	})
 }
 
-// showAction shows how far an action has come. It works without brokers.
+// showAction serves the status page of a submitted form, such as "Waiting for confirmation" or "Done". It does not
+// contact the brokers.
 func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	a, known := s.actions.get(r.URL.Query().Get("n"))
 	if !known {
@@ -212,7 +215,9 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	case a.Problem != nil:
 		p.Title = "Not completed"
 	case a.IsUnconfirmed:
-		redirect(w, a.Next.To) // the grant's page warns until the hosts have confirmed
+		// The grant was ended, but some hosts have not confirmed that. Go to the grant's page, which shows a warning
+		// until they have.
+		redirect(w, a.Next.To)
 		return
 	case a.Done:
 		p.Title = cmp.Or(string(a.Pending), "Done")

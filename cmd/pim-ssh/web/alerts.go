@@ -60,8 +60,8 @@ func readAlertRows(ctx context.Context, c *cli.Connection) (rows []alertRow, _ e
 	return rows, err
 }
 
-// groupAlerts groups rows by rule and severity, without truncating the groups. The rows must be sorted as by
-// readAlertRows.
+// groupAlerts puts alerts with the same rule and severity into one group, however many there are. The rows must be in
+// the order that readAlertRows returns, so that such alerts are adjacent.
 func groupAlerts(rows []alertRow) (groups []alertGroup) {
 	for i, a := range rows {
 		if i == 0 || a.Rule != rows[i-1].Rule || a.Severity != rows[i-1].Severity {
@@ -77,8 +77,10 @@ func groupAlerts(rows []alertRow) (groups []alertGroup) {
 
 type alertsPage struct {
 	layout.List[alertRow]
-	Groups  []alertGroup
-	IsPaged bool // if false, the page shows a few alerts per cause, so that a flood cannot hide other causes
+	Groups []alertGroup
+	// IsPaged is true if the alerts are shown as an ordinary paged list. Otherwise the page shows only the first few
+	// alerts of each kind, so that a flood of one kind cannot hide the others.
+	IsPaged bool
 	Typed   url.Values
 }
 
@@ -87,7 +89,9 @@ func readAlerts(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		return content{}, err
 	}
-	if len(rows) == 0 || rows[0].Severity != policy.Critical { // do not show host warnings above a critical alert
+	// Warnings about hosts appear at the top of the page. Skip them if there is a critical alert, which must come
+	// first.
+	if len(rows) == 0 || rows[0].Severity != policy.Critical {
 		hosts.WarnOfRefusingHosts(ctx, c)
 	}
 

@@ -21,7 +21,7 @@ type grantFilter struct {
 	Asked summary.Question // the parsed filter, set by the open method
 }
 
-// Period returns the period in UTC.
+// Period describes the time range that the filter selects, in UTC.
 func (f grantFilter) Period() string { return audit.DescribePeriod(f.Asked, time.UTC) }
 
 func grantFilterOf(query url.Values) grantFilter {
@@ -62,8 +62,8 @@ func (f grantFilter) answer(ctx context.Context, c *cli.Connection, s *reader.Se
 	return s.Answer(ctx, audit.KeepAccount(c.Term, statement.Account(f.Account)))
 }
 
-// preview returns the matching grants faster than the answer method does. The brokers have signed each event, but
-// nothing else is verified.
+// preview returns the matching grants faster than the "answer" method, by skipping most verification. We know only that
+// the brokers have signed the audit log events. The signatures of users and hosts are not checked.
 func (f grantFilter) preview(c *cli.Connection, s *reader.Selection) (a reader.Answer, _ error) {
 	all, err := s.Grants()
 	if keep := audit.KeepAccount(c.Term, statement.Account(f.Account)); keep != nil && err == nil {

@@ -26,19 +26,23 @@ import (
 
 const (
 	// auditLogTimeout is long enough to read years of the audit log, or a huge recording.
-	auditLogTimeout                   = 15 * time.Minute
-	grantsPerPage                     = 50
-	longLog                           = 5000 // a log with more events than this gets a preview first
-	reuseFor        statement.Seconds = 120  // how long the verified list of a long log is reused
-	maxReasons                        = 20
-	defaultPeriod                     = "30d"
+	auditLogTimeout = 15 * time.Minute
+	grantsPerPage   = 50
+	// If the audit log has more than longLog events, the browser shows a quick preview while the list is being
+	// verified.
+	longLog                         = 5000
+	reuseFor      statement.Seconds = 120 // how long the verified list of a long log is reused
+	maxReasons                      = 20
+	defaultPeriod                   = "30d"
 )
 
 // auditViews are the views that read the audit log.
 type auditViews struct {
 	reader, player *connection // two connections, so that loading a recording does not block the lists
 	identities     []age.Identity
-	last           grantList // the last verified grant list of a long audit log; access it only while using the reader connection
+	// The most recent verified query result is cached here if the audit log is long. Access it only inside reader.use,
+	// which serves as its lock.
+	last grantList
 }
 
 func (a *auditViews) views() []view {
@@ -98,7 +102,9 @@ type grantList struct {
 	ReadAt  statement.Time
 	grants  []reader.Grant // newest first
 
-	Complete  string // the link to the verified list, if this is a preview
+	// Complete is set if this list is only a quick preview. It is the URL from which the browser loads the full,
+	// verified list.
+	Complete  string
 	IsLastDay bool   // the preview covers only the last day
 	Update    string // the link that reloads the list, if a cached list is shown
 }
@@ -129,8 +135,8 @@ func (r auditLogRow) Status() requestview.Status {
 // ShownState returns the verification result to display for the row.
 func (r auditLogRow) ShownState() verdict.State { return audit.ShownState(r.Verdict) }
 
-// NeedsALook reports whether the row deserves an auditor's attention: a host refused an action, the user left changes
-// on a host, or recordings or reports are incomplete.
+// NeedsALook reports whether an auditor should look at this grant or session. That is so if a host refused an action,
+// if a host found changes that the user left behind, or if session recordings or host reports are incomplete.
 func (r auditLogRow) NeedsALook() bool {
 	return r.Refusals+r.Incomplete+r.SummedReports+len(r.Residue) > 0
 }

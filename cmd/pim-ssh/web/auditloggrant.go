@@ -41,7 +41,8 @@ type anchored struct {
 	Service string
 }
 
-// openAccess opens the audit log for the grant or break-glass session that a query names.
+// openAccess opens the audit log, and selects the events of the grant or break-glass session whose ID is in the URL's
+// "id" parameter.
 func openAccess(ctx context.Context, c *cli.Connection, query url.Values) (*reader.Selection, error) {
 	s := &reader.Selection{Question: summary.Question{ID: query.Get("id")}}
 	if s.ID == "" {
@@ -103,14 +104,16 @@ func (p *recordedGrantPage) addAnchor(r statement.Report) {
 	}
 }
 
-// approvals verifies the signatures of a grant's request and decisions.
+// approvals returns the fields that show who approved a grant, after verifying the signatures of its request and
+// approvals. If verification fails, it puts the reason in p.Unverified, and shows only what the brokers report.
 func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d broker.Dossier) (fields []term.Field) {
 	if p.Kind != summary.ByGrant {
 		return nil
 	}
 
 	if p.State == string(broker.PhaseReturned) || p.State == string(broker.PhaseRevoked) {
-		// Mark the grant as ended, so that it is verified against the policy of that time instead of today's.
+		// Tell VerifyDossierContext when the grant was ended. It then checks the grant against the policy that applied
+		// at that time, instead of the current policy.
 		d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: p.EndedAt}
 	}
 	r, err := c.VerifyDossierContext(ctx, d)
@@ -145,7 +148,7 @@ func (p *recordedGrantPage) facts(approvals []term.Field) []term.Field {
 		window += " to " + p.Until.String()
 	}
 	ended := *p.Access
-	ended.EndedWhy = "" // the reason is shown separately, as quoted text
+	ended.EndedWhy = "" // Clear the reason in this copy, so that Ending() leaves it out. The reason gets its own quoted field below.
 
 	return slices.Concat([]term.Field{
 		{Label: "labels", Lines: cli.NonEmpty(cli.Labels(p.Labels))},

@@ -33,9 +33,12 @@ type cached[T any] struct {
 }
 
 const (
-	usablePeriods = 3               // a result older than this many periods is not shown
-	restFactor    = 5               // a read that took 1 s is repeated at most every 5 s
-	retryAfter    = 2 * time.Second // the delay before retrying a failed read
+	// A cached result is refreshed after one period, but is still shown until it is usablePeriods periods old.
+	usablePeriods = 3
+	// The refresh period is at least restFactor times as long as the read took. A read that takes 1 s thus runs at most
+	// every 5 s.
+	restFactor = 5
+	retryAfter = 2 * time.Second // the delay before retrying a failed read
 )
 
 func newCache[T any](ctx context.Context, s *server, read func(context.Context, *cli.Connection) (T, error),
@@ -60,7 +63,8 @@ func (k *cache[T]) peek() (cached[T], bool) {
 	return k.last, isValid && age < usablePeriods*k.last.period
 }
 
-// peekUntil is like peek, but waits for a recent result until ctx ends.
+// peekUntil returns the cached result, and whether it is recent enough to show. If it is not, peekUntil first waits for
+// a refresh, giving up when ctx ends.
 func (k *cache[T]) peekUntil(ctx context.Context) (cached[T], bool) {
 	if _, isRecent := k.peek(); !isRecent {
 		k.wait(ctx)
@@ -76,8 +80,8 @@ const briefly = 100 * time.Millisecond
 func (k *cache[T]) get(ctx context.Context, c *cli.Connection) (none T, _ error) {
 	_, earlier := k.state()
 	r, isRecent := k.peek()
-	// A refresh was already running before this call, so its result may be out of date too. Wait for it and check
-	// again, which starts another refresh if needed.
+	// If a refresh was already running when get was called, it may have started too long ago to give a recent result.
+	// Wait for it, and then call peek again, which starts a new refresh if needed.
 	if !isRecent && earlier != nil {
 		k.wait(ctx)
 		r, isRecent = k.peek()

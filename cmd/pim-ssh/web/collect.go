@@ -53,8 +53,11 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 	return waits || err != nil
 }
 
-// collectCertificate fetches the certificate for a request that has been granted. If the user would have to sign for a
-// new key first, it only warns. It returns true if the caller should try again later.
+// collectCertificate fetches the certificate for a request once it is granted. It returns true if the caller should try
+// again later.
+//
+// If the request's key can no longer be certified, a new key is needed, which takes another signature from the user. In
+// that case it only prints a warning with the command to run.
 func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request) (waits bool) {
 	private, _ := c.Grants.SavedKey(r.Dossier.Stem())
 	if private == nil || !requestview.IsOpen(r, c.Clock()) {

@@ -16,16 +16,19 @@ import (
 // reopenAfter is the minimum time between attempts to reopen a failing connection.
 const reopenAfter = 10 * time.Second
 
-// keyboard serialises prompts in the terminal, so that a yes, a passphrase or a touch always applies to what the
-// terminal showed last.
+// keyboard is a lock that allows only one prompt in the terminal at a time. When the user answers yes, types a
+// passphrase or touches their security key, that always applies to the last thing that the terminal showed.
 type keyboard struct {
 	sync.Mutex
-	makeSession        func() error // opens a read session; may ask for a passphrase or a touch
-	hasStandingConsent bool         // the browser may deny requests and cancel the user's own access without another prompt
+	// makeSession authenticates to the brokers, so that pages can read from them. It may prompt for a passphrase or a
+	// security key touch.
+	makeSession        func() error
+	hasStandingConsent bool // the browser may deny requests and cancel the user's own access without another prompt
 }
 
-// newKeyboard returns a keyboard whose prompts use ctx, and so outlive the HTTP request that caused them. Giving up on
-// a prompt sooner would not stop its read of the terminal, which would swallow the user's next line of input.
+// newKeyboard creates a keyboard. Its prompts use the long-lived ctx, and not the context of the HTTP request that
+// caused them. A read from the terminal cannot be cancelled, so a prompt that was abandoned with its HTTP request would
+// still swallow the next line that the user types.
 func newKeyboard(ctx context.Context, env *cli.Env) *keyboard {
 	return &keyboard{makeSession: func() error {
 		c, err := env.With(env.Term).Offline()
@@ -40,7 +43,9 @@ func newKeyboard(ctx context.Context, env *cli.Env) *keyboard {
 
 // connection lends a cli.Connection, which is not safe for concurrent use, to one caller at a time.
 type connection struct {
-	env      *cli.Env // writes its output to the transcript in the field "said", and never prompts
+	// This Env never prompts. Messages printed through it are collected in the "said" field below, instead of going to
+	// the terminal.
+	env      *cli.Env
 	terminal *term.Terminal
 	keyboard *keyboard
 	said     transcript
@@ -61,8 +66,11 @@ func newConnection(env *cli.Env, k *keyboard) *connection {
 	return l
 }
 
-// use updates the policy, calls f, and returns the lines that were printed meanwhile. After a failure, a later call
-// reopens the connection, because the read session may have expired or the ssh-agent may have changed.
+// use calls f with exclusive use of the connection, after fetching any new policy revisions. It returns the warnings
+// that were printed during the call.
+//
+// After a failure, a later call reconnects. The failure may mean that our session with the brokers has expired, or that
+// the user's ssh-agent has changed.
 func (l *connection) use(ctx context.Context, f func(context.Context, *cli.Connection) error) (said []string, err error) {
 	select {
 	case l.turn <- struct{}{}:
@@ -96,7 +104,9 @@ func (l *connection) withFleet(ctx context.Context) context.Context {
 	if l.fleet == nil {
 		return ctx
 	}
-	if last, _ := l.fleet.state(); !last.began.IsZero() && last.period == 0 { // the fleet is too small to cache, or could not be read
+	// Bypass the cache of hosts if its last read set a refresh period of 0. That happens if there are too few hosts to
+	// be worth caching, or if the read failed.
+	if last, _ := l.fleet.state(); !last.began.IsZero() && last.period == 0 {
 		return ctx
 	}
 	return reader.WithHostList(ctx, func(ctx context.Context) (reader.HostList, error) {

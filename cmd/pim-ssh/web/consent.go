@@ -22,8 +22,9 @@ var standingConsentNote = term.Field{Label: "note", Tone: term.Waiting, Lines: [
 func (s *server) consentFor(id int, c *cli.Connection, onlyGivesUp bool, asking func()) cli.Consent {
 	return func(ctx context.Context, card term.Card, question string) error {
 		touch := onlySecurityKeys(c)
-		// For denials and cancellations, one confirmation normally covers later ones too. That does not work with a
-		// security key, which needs a touch for every signature.
+		// onlyGivesUp means that the action denies a request or cancels the user's own access. Once the user has
+		// confirmed one such action, later ones need no prompt. Turn that shortcut off if they use a security key,
+		// which needs a touch for every signature anyway.
 		onlyGivesUp := onlyGivesUp && !touch
 		isAllowed := onlyGivesUp && s.keyboard.hasStandingConsent
 		if onlyGivesUp && !isAllowed {

@@ -23,7 +23,7 @@ type hostRow struct {
 	Name                               statement.HostName
 	Labels, Seen, Mode, Version, Ready string
 	Fresh, IsReady                     bool
-	Tone                               string // the CSS class for Ready
+	Tone                               string // the CSS class that colours the text in the Ready field
 	StaleModeAt                        statement.Time
 }
 

@@ -31,8 +31,8 @@ type durationChoice struct {
 	IsChosen     bool
 }
 
-// durationChoices returns the options of a duration menu: some common values, the chosen value and any extra arguments.
-// It leaves out durations above the given maximum.
+// durationChoices returns the options for a drop-down menu of durations. They are some common values, the currently
+// selected value (chosen), and the values in more. Anything above longest is left out.
 func durationChoices(longest statement.Seconds, chosen string, more ...statement.Seconds) (choices []durationChoice) {
 	const minute, hour = 60, 3600
 	before, _ := cli.ParseDuration(chosen) // an error gives 0, which is filtered out below
@@ -49,7 +49,9 @@ func durationChoices(longest statement.Seconds, chosen string, more ...statement
 // codeField says whether a form asks for a TOTP code.
 type codeField struct {
 	Wanted bool
-	Fresh  string // how long a user needs no new TOTP code after entering one; may be ""
+	// Fresh is a duration such as "15m". A user who entered a TOTP code within that time may leave the field empty. It
+	// is "" if a code is always required.
+	Fresh string
 }
 
 func newCodeField(role policy.Role, factor policy.FactorKind) codeField {

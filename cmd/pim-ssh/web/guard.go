@@ -37,8 +37,9 @@ func (s *server) guard(next http.Handler) http.Handler {
 
 // isOwn reports whether a local connection from the given UID counts as coming from the user.
 //
-// Under WSL, connections from the Windows browser have no UID or root's UID, so both are accepted. Another WSL account
-// gains nothing from this: if it can start Windows programs, it can already become root with wsl.exe.
+// Under WSL, the user's browser runs on Windows, and its connections show up with no UID or as root. We accept both.
+// Another WSL account could use that to connect through a Windows program, but would gain nothing: anyone who can start
+// Windows programs can already become root with wsl.exe.
 func isOwn(env *cli.Env, uid string) bool {
 	isFromWindows := env.Getenv("WSL_DISTRO_NAME") != "" && (uid == "" || uid == "0")
 	return isFromWindows || uid == strconv.Itoa(env.UID)

@@ -57,7 +57,8 @@ func (s *server) readHistory(ctx context.Context, c *cli.Connection, query url.V
 	return content{"My requests", "history", p}, nil
 }
 
-// readPastRequest shows a request that brokers no longer hold.
+// readPastRequest builds the page for a request that ended too long ago for the normal lookup. It searches the user's
+// own history, and otherwise redirects auditors to the audit log.
 func (s *server) readPastRequest(ctx context.Context, c *cli.Connection, id string) (content, error) {
 	past, err := s.past.get(ctx, c)
 	isAuditor := c.Policy().Auditor(c.Person())

@@ -80,7 +80,9 @@ func (s *server) readHost(ctx context.Context, c *cli.Connection, query url.Valu
 	p := hostPage{Host: h, Row: newHostRow(h, c.Clock()), Oversees: c.Oversees()}
 	facts := h.Facts(c.Clock())
 	p.Facts = facts[1 : len(facts)-1]
-	p.Folded = facts[len(facts)-1:] // facts starts with the host's name and ends with its keys
+	// The last of the facts is the host's keys, which go in a collapsed section. The first, which is left out above, is
+	// the host's name.
+	p.Folded = facts[len(facts)-1:]
 	p.Roles = rolesWhere(doc, func(role statement.RoleName) bool { return doc.Roles[role].Hosts.Selects(name, h.Labels) })
 	p.Related, err = s.readRelated(ctx, c, subject{"host", string(name),
 		func(r requestview.Summary) bool { return coversHost(doc, r, name, h.Labels) },

@@ -53,7 +53,7 @@ func (o roleOffer) searchText() string {
 // maxTicks is how many host checkboxes the form shows. The user finds other hosts by searching.
 const maxTicks = 24
 
-// askPage is the form for one role.
+// askPage is the data for the form in which the user requests a particular role.
 type askPage struct {
 	roleOffer
 	Terms     termsForm
@@ -71,7 +71,7 @@ type tick struct {
 	IsTicked bool
 }
 
-// HasSearch reports whether there are too many hosts to offer them all.
+// HasSearch reports whether the form needs a search box, because there are too many hosts to show a checkbox for each.
 func (p askPage) HasSearch() bool { return p.Hosts > maxTicks }
 
 func (s *server) readAsk(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
@@ -133,7 +133,8 @@ func (s *server) ask(ctx context.Context, c *cli.Connection, fields url.Values, 
 	}
 	at := fields.Get("at")
 	if at != "" {
-		// Common.js sends the exact time in the "instant" field; without JavaScript, the user enters the time in UTC.
+		// The "at" field has no time zone. The script common.js converts it from the browser's local time, and sends
+		// the result in the "instant" field. Without JavaScript, "at" is taken to be in UTC.
 		at = cmp.Or(fields.Get("instant"), at+":00Z")
 	}
 	return s.submit(ctx, c, requests.Wish{Subject: subject, At: at}, fields, consent)
@@ -147,7 +148,8 @@ func (s *server) extend(ctx context.Context, c *cli.Connection, fields url.Value
 	return s.submit(ctx, c, requests.Wish{Extends: string(r.GrantID())}, fields, consent)
 }
 
-// submit fills in w from the fields of a termsForm, and submits the request.
+// submit submits a new request or an extension. The caller says in w what is being requested, and submit adds the
+// duration, reason, ticket and TOTP code from the form.
 func (s *server) submit(ctx context.Context, c *cli.Connection, w requests.Wish, fields url.Values, consent cli.Consent) (link, error) {
 	if err := statement.CheckText(fields.Get("ticket"), statement.MaxTicket); err != nil {
 		return link{}, cli.Usage("", "invalid ticket: %v", err)

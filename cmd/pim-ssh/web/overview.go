@@ -27,13 +27,13 @@ type overviewPage struct {
 	Unconfirmed     few[unconfirmedEnd]
 	Critical        few[alertGroup]
 	Policy          few[requests.Item]
-	Unread          []string // see requests.Inbox.Unread
+	Unread          []string // a warning for each part of the inbox that could not be read
 	NotReady        few[hostRow]
 	Sees            string
 	MayRequest      bool
 
-	Missing int             // the number of essential doctor checks that fail
-	Awaited map[string]bool // the slow parts that are still being read
+	Missing int             // how many of the essential checks of "pim-ssh doctor" fail
+	Awaited map[string]bool // the names of the page's sections, such as "hosts", that are still loading
 }
 
 func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Values) (content, error) {
@@ -62,8 +62,9 @@ func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Valu
 	return content{"Overview", "overview", p}, nil
 }
 
-// slowPart returns a cached part of the overview. If the read failed, or is not done when ctx ends, it notes that in p
-// and returns the zero value.
+// slowPart returns the data for a section of the overview that is slow to load, from the cache k. If the data is not
+// ready when ctx ends, it records the section's name in p.Awaited. If loading failed, it records the error in
+// p.Unchecked. In both cases it returns the zero value.
 func slowPart[T any](ctx context.Context, c *cli.Connection, p *overviewPage, name string, k *cache[T]) (none T) {
 	switch r, isRecent := k.peekUntil(ctx); {
 	case !isRecent:
@@ -105,7 +106,8 @@ func (p *overviewPage) addConcerns(c *cli.Connection, now situation, ready readi
 	}
 }
 
-// readDoctor counts the essential checks that do not pass.
+// readDoctor runs the checks of "pim-ssh doctor" on the deployment's setup, and returns how many of the essential ones
+// fail.
 func readDoctor(ctx context.Context, c *cli.Connection) (int, error) {
 	return len(cli.Keep(doctor.Examine(ctx, c), func(r doctor.Result) bool { return r.Essential && !r.IsInPlace() })), nil
 }

@@ -29,7 +29,8 @@ func socketOwner(table, local, remote string) string {
 	ends := " " + local + " " + remote + " "
 	for lines := bufio.NewScanner(file); lines.Scan(); {
 		if _, rest, found := strings.Cut(lines.Text(), ends); found {
-			if fields := strings.Fields(rest); len(fields) > 4 { // state, queues, timer, retransmits, uid
+			// The columns after the two addresses are state, queues, timer, retransmits and UID.
+			if fields := strings.Fields(rest); len(fields) > 4 {
 				return fields[4]
 			}
 		}

@@ -24,7 +24,8 @@ type playbackPage struct {
 	Pager      layout.Pager
 }
 
-// recordingView is what the templates of all pages about recordings use.
+// recordingView is embedded in the data of each page about session recordings. It holds any verification error, and
+// provides helper methods for the templates.
 type recordingView struct{ Problem *layout.Problem }
 
 func newRecordingView(v play.Verdict) recordingView {
@@ -34,7 +35,7 @@ func newRecordingView(v play.Verdict) recordingView {
 	return recordingView{problemOf(v.Err)}
 }
 
-// Clock writes a time in a recording as playback.js does.
+// Clock formats a position in a recording as H:MM:SS, the same format that playback.js uses.
 func (recordingView) Clock(d time.Duration) string {
 	return fmt.Sprintf("%d:%02d:%02d", int(d.Hours()), int(d.Minutes())%60, int(d.Seconds())%60)
 }

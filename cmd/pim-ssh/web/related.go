@@ -24,7 +24,7 @@ type related struct {
 
 // subject is a user, a role or a host.
 type subject struct {
-	field, name string // the query parameter and value that filter a list by this subject
+	field, name string // Links to filtered lists contain field=name, such as host=db1.
 	concerns    func(requestview.Summary) bool
 	isAbout     func(alertRow) bool
 }
@@ -60,7 +60,8 @@ func coversHost(doc *policy.Document, s requestview.Summary, name statement.Host
 	return broker.Selects(broker.Grant{Hosts: s.Hosts, Labels: s.Labels, Reach: doc.Roles[s.Role].Hosts}, name, labels)
 }
 
-// newSummaryList is layout.NewSummaryList, plus the host filter that links from a host's page use.
+// newSummaryList is like layout.NewSummaryList, but also filters by host if the URL has a "host" parameter. A host's
+// page uses that parameter in its links to lists.
 func newSummaryList(ctx context.Context, c *cli.Connection, path string, query url.Values,
 	all []requestview.Summary) (layout.List[requestview.Summary], error) {
 	name := statement.HostName(query.Get("host"))
@@ -73,7 +74,8 @@ func newSummaryList(ctx context.Context, c *cli.Connection, path string, query u
 	})), err
 }
 
-// onlyFor is a filter with a single choice.
+// onlyFor returns a list filter whose menu has just one option, the given value. Choosing it keeps the rows for which
+// has() returns true.
 func onlyFor[T any, V ~string](field, label string, value V, has func(T) bool) layout.Facet[T] {
 	return layout.Facet[T]{Name: field, Label: label, Of: func(row T) string {
 		if has(row) {

@@ -29,11 +29,13 @@ type requestPage struct {
 	NeedsReason bool
 	Code        codeField
 
-	End       statement.How
-	Logins    []string              // the ssh commands that work on this computer
-	Extend    *termsForm            // nil unless the grant is the user's own, and active
-	Extension []requestview.Summary // the related requests that are open
-	Again     string                // the link to repeat this request
+	End    statement.How
+	Logins []string   // the ssh commands that work on this computer
+	Extend *termsForm // nil unless the grant is the user's own, and active
+	// Extension lists this request's extensions, and the grants that it extends, if they are pending, scheduled or
+	// active.
+	Extension []requestview.Summary
+	Again     string // the link to repeat this request
 	IsAuditor bool
 }
 
@@ -99,8 +101,8 @@ func (p *requestPage) offerExtension(c *cli.Connection, r client.Request) {
 		"ticket": {cmp.Or(p.Typed.Get("ticket"), r.Ticket)}, "for": p.Typed["for"]}))
 }
 
-// againLink leads to the request form, filled in like one of the user's requests. It is "" while that request is open,
-// and if the user is no longer eligible.
+// againLink returns a link for requesting the same access as r again: the request form, filled in with r's values. It
+// returns "" if r is still pending, scheduled or active, or if the user is no longer eligible for the role.
 func againLink(c *cli.Connection, r client.Request) string {
 	if requestview.IsOpen(r, c.Clock()) || !c.Policy().Eligible(c.Person(), r.Role) {
 		return ""

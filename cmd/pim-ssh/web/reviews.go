@@ -61,7 +61,9 @@ func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, 
 }
 
 type reviewPage struct {
-	Grant *requestview.Page // if nil, the page shows Card instead
+	// Grant holds the full details of the grant under review. It is nil for a break-glass session, or if the grant
+	// cannot be fetched. The page then shows the Card field instead.
+	Grant *requestview.Page
 	Card  term.Card
 	Shown string
 	Typed url.Values
@@ -78,7 +80,8 @@ func readReview(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	p := reviewPage{Card: found.card, Shown: found.shown, Typed: query}
 	if found.shown == "" {
 		reports := reader.NewReports(c.Client).OfID(broker.Stem(client.BareID(query.Get("id"))).Grant())
-		if r, err := c.Find(ctx, query.Get("id")); err == nil { // on error, show only the card
+		// If the request cannot be fetched, leave p.Grant nil, so that the page shows p.Card instead.
+		if r, err := c.Find(ctx, query.Get("id")); err == nil {
 			p.Grant = new(requests.Page(ctx, c, r, requests.ReadRelated(ctx, c, r.Dossier.Stem())))
 			reports = reports.Of(r)
 		}

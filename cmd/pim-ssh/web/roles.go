@@ -39,7 +39,8 @@ type roleRow struct {
 	MayRequest bool
 }
 
-// members are users whom the policy lists, and SSO groups, whose members only the identity provider knows.
+// members lists who may do something with a role, such as request it. SSO groups are listed by name, because only the
+// identity provider knows who is in them.
 type members struct {
 	Users  []statement.Person
 	Groups []policy.Name

@@ -12,17 +12,20 @@ import (
 )
 
 type searchPage struct {
-	Filter   grantFilter
-	Text     string
-	HasKey   bool
-	Complete string // the link to the search results, if the search has not run yet
+	Filter grantFilter
+	Text   string
+	HasKey bool
+	// Complete is set if this page is only a placeholder. It is the URL that the browser loads next, which runs the
+	// search.
+	Complete string
 	Mistake  *layout.Problem
 
-	*play.Matches // nil before a search
+	*play.Matches // the search results; nil if no search has run yet
 	recordingView
 }
 
-// readSearch is pim-ssh audit play --search. Each line that it finds links to its moment in the player.
+// readSearch builds the page that searches session recordings for some text, like pim-ssh audit play --search. Each
+// matching line links to that point in the recording's playback.
 func (a *auditViews) readSearch(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	p := &searchPage{Filter: grantFilterOf(query), Text: strings.TrimSpace(query.Get("search")), HasKey: len(a.identities) > 0}
 	shown := content{"Search recordings", "search", p}

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
-// readTimeout is how long a view may take.
+// readTimeout is the default time limit for loading the data of a page.
 const readTimeout = 30 * time.Second
 
 // view is one kind of page.
@@ -26,18 +26,21 @@ type view struct {
 	tab   string // the label of the view's tab; "" if it has no tab
 	under string // for a view without a tab, the path of the tab to highlight
 
-	// refusal returns a message if the user may not see this view, and otherwise "". If it is nil, everyone may.
+	// refusal returns an error message if the user may not see this view, and otherwise "". Leave the field nil for a
+	// view that everyone may see.
 	refusal func(*cli.Connection) string
 
-	// read loads the content. It has exclusive use of c, whose policy is up to date. Its warnings appear above the page
-	// body.
+	// read loads the view's data. When it is called, c has the latest policy, and nothing else is using c. Warnings
+	// that it prints to c.Term appear at the top of the page.
 	read func(ctx context.Context, c *cli.Connection, query url.Values) (content, error)
 
-	reader          *connection   // a separate connection for a slow view; nil means server.reader
-	hasHeading      bool          // the view's template has its own h1 heading
-	still           bool          // the page does not refresh automatically
-	timeout         time.Duration // overrides readTimeout; if set, a browser disconnect also cancels the read
-	styles, scripts []string      // file names in the static directory
+	reader     *connection // a separate connection for a slow view; nil means server.reader
+	hasHeading bool        // the view's template has its own h1 heading
+	still      bool        // the page does not refresh automatically
+	// If set, timeout replaces the default readTimeout. Setting it also makes loading stop when the browser
+	// disconnects.
+	timeout         time.Duration
+	styles, scripts []string // file names in the static directory
 }
 
 // content is what a view shows. Rows that can appear or disappear need an HTML id, so that live.js can track them.
@@ -111,11 +114,12 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	s.write(w, status, p)
 }
 
-// commandElement matches a <code> element that contains a suggested pim-ssh command. Pages never put text from users in
-// such an element, so rewriting the matches cannot alter that text.
+// commandElement matches a pim-ssh command that a page suggests in a <code> element. server.write adds the --profile
+// flag to each match. That cannot alter text that users wrote, because pages never put such text in these elements.
 var commandElement = text.LazyRegexp(`<code>pim-ssh [^<]*`)
 
-// write sends a page, after adding the current profile to the commands that it suggests.
+// write sends a page. If needed, it first adds --profile to the pim-ssh commands that the page suggests, so that they
+// act on the same deployment.
 func (s *server) write(w http.ResponseWriter, status int, p layout.Page) {
 	p.Body = template.HTML(commandElement().ReplaceAllStringFunc(string(p.Body), s.env.InProfile))
 	if p.Problem != nil {

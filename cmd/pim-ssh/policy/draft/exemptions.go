@@ -24,7 +24,8 @@ type exemptKey struct {
 	source string
 }
 
-// addExemptions exempts a service account's existing sudo commands, including their wildcards.
+// addExemptions lets a service account keep running its existing sudo commands without a grant. A command that has
+// wildcards is kept as a pattern.
 func (d *Draft) addExemptions(host, account string, allowed []allowance) {
 	for _, a := range allowed {
 		written := a.command
@@ -77,9 +78,11 @@ func (d *Draft) reviewExemptions(host string) {
 	}
 }
 
-// mapOtherKeys handles the authorized_keys lines that were not converted to a user's login. Such keys stop working if a
-// role covers their account, because the account then needs a grant. So it exempts keys that have a forced command from
-// that requirement, and adds a note for each of the others.
+// mapOtherKeys handles the authorized_keys lines that were not converted to a user's login. Once a role gives access to
+// an account, logins to it need a grant, so such keys would stop working.
+//
+// A key with a forced command (command="…") gets an exemption, which keeps it working without a grant. The other keys
+// get a note in the draft.
 func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 	for _, a := range host.Accounts {
 		for _, line := range a.Keys {
@@ -101,7 +104,8 @@ func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 	}
 }
 
-// noteNarrowedKey notes why a user's restricted key in a shared account was not converted to a role.
+// noteNarrowedKey handles a user's key that a shared account accepts only with restrictions, such as from="…". It adds
+// a note to the draft that explains why this access did not become a role.
 func (d *Draft) noteNarrowedKey(host string, a hostprivileges.Account, line hostprivileges.Key) {
 	if owner := d.owners[statement.Key(line.Key)]; owner == nil || owner.service || !d.isService(a) {
 		return

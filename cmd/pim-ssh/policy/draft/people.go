@@ -154,8 +154,9 @@ func isAsForRoles(option string) bool {
 		strings.ToLower(option))
 }
 
-// usableKey parses a key for use in the policy. It rejects a key that sshd refuses, and a key with restricting options,
-// which the policy would drop.
+// usableKey returns the key from an authorized_keys line, if the policy can list it. It rejects a key that sshd
+// refuses. It also rejects a key with restrictions such as from="…", because the policy cannot express them, and the
+// key would become unrestricted.
 func usableKey(a hostprivileges.Account, line hostprivileges.Key) (statement.Key, error) {
 	if _, err := statement.ParseAccount(a.Name); err != nil {
 		return "", err
@@ -237,7 +238,8 @@ func (d *Draft) note(host, format string, args ...any) {
 	d.unmapped[sentence] = append(d.unmapped[sentence], host)
 }
 
-// Unmapped returns a sentence for each thing that the draft leaves out, or that the steward has to do.
+// Unmapped returns the draft's notes for the steward. Each note names some hosts, and describes either access on them
+// that was not converted or a step to take by hand.
 func (d *Draft) Unmapped() []string {
 	var all []string
 	for _, sentence := range slices.Sorted(maps.Keys(d.unmapped)) {

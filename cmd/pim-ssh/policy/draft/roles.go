@@ -35,8 +35,9 @@ func (d *Draft) addRole(host string, r role) {
 	d.roles[key].hosts = append(d.roles[key].hosts, host)
 }
 
-// addOwnRoles splits r into one role per user, named sudo-USER. If a user has the same rules on several hosts, addRole
-// can then merge them into one role, no matter who else has those rules on each host.
+// addOwnRoles adds a separate copy of r for each of its users, named sudo-USER. The reason is that addRole merges roles
+// from different hosts only if they have the same users. With one user per role, alice's identical rules on db1 and db2
+// are merged, even if bob has those rules on db1 only.
 func (d *Draft) addOwnRoles(host string, r role) {
 	for _, person := range r.people {
 		r.name = "sudo-" + person
@@ -72,7 +73,7 @@ func (d *Draft) isPersonal(account string) bool {
 	return d.holders[account] != nil && !d.holders[account].service
 }
 
-// mapGroups adds a role for each Unix group that is equivalent to root without sudo.
+// mapGroups adds a role for each Unix group, such as docker, whose members can become root without using sudo.
 func (d *Draft) mapGroups(host hostprivileges.Host) {
 	for _, group := range policy.RootEquivalents() {
 		if group == "sudo" || group == "wheel" || group == "admin" {

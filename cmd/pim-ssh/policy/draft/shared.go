@@ -34,8 +34,9 @@ func usersOf(a hostprivileges.Account) []string {
 	return set(users)
 }
 
-// findSharedByKeys marks an account as shared if it seems to accept the keys of two different users. Two accounts count
-// as different users if they have no key in common.
+// findSharedByKeys marks an account as shared if it seems to accept the keys of two different users. For example, the
+// account ops accepts one key that also opens the account alice, and another that also opens the account bob. If alice
+// and bob have no key in common, they count as different users, so ops is shared.
 func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 	opens := map[string][]string{} // maps each key to the accounts that accept it
 	keys := map[string][]string{}  // maps each account to its keys
@@ -83,9 +84,11 @@ func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 	return teams
 }
 
-// findTeams looks at the accounts that a team shares, such as ubuntu, and creates a user for each key that has no owner
-// yet. Without these users, the draft would take the account for a service, and give it a role that needs no approval.
-// Each key becomes a separate user, because merging two keys could give each key access to the other's hosts.
+// findTeams creates users from the keys of accounts that a team shares, such as ubuntu. Without these users, the draft
+// would treat the account as a service, and give it a role that needs no approval.
+//
+// Each key that has no owner yet becomes a separate user. If two keys were given to one user, each key could gain
+// access to hosts that only the other key opens today.
 func (d *Draft) findTeams(hosts []hostprivileges.Host) {
 	teams := d.teamAccounts(hosts)
 	for _, host := range hosts {

@@ -40,8 +40,8 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 	named := map[int]bool{}
 	for _, a := range host.Accounts {
 		for i, rule := range host.Sudo {
-			// Also consider sudoers rules that are limited to other hosts. judgeRule rejects them, with a reason for
-			// the draft's notes.
+			// Clear Elsewhere in this copy of the rule, so that a rule for other hosts is not skipped silently below.
+			// judgeRule still rejects the original rule, and its reason appears in the draft's notes.
 			rule.Elsewhere = false
 			if rule.Names(a) != hostprivileges.Yes || (rule.Who == "ALL" && len(a.Keys) == 0) {
 				continue
@@ -71,8 +71,8 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 	}
 }
 
-// noteLeftOut notes that a rule was not converted. The note names the account, unless the rule already makes that
-// clear.
+// noteLeftOut adds a note to the draft that says why a sudoers rule was not converted for an account. The note omits
+// the account's name if the rule is written for exactly that account, or for ALL.
 func (d *Draft) noteLeftOut(host string, a allowance, account, why string) {
 	if a.rule.Who == account || a.rule.Who == "ALL" {
 		d.note(host, "%s: left out, because %s", a.source(), why)
@@ -142,7 +142,8 @@ func (d *Draft) markRunAs(host string) {
 	}
 }
 
-// mapSudo turns what sudo allows on a host into roles and exemptions.
+// mapSudo converts a host's sudoers rules. They become roles or, for service accounts, exemptions: commands that keep
+// working without a grant.
 func (d *Draft) mapSudo(host hostprivileges.Host) {
 	roles := map[string]*role{} // users with the same rules share a role
 	for _, account := range host.Accounts {
@@ -210,8 +211,9 @@ func (d *Draft) noteNoKey(host string, a hostprivileges.Account, source string) 
 	}
 }
 
-// personsRoles converts a user's sudo rules to roles: one for each Unix group that gives them rules, and one for any
-// remaining rules. The caller fills in the roles' users.
+// personsRoles converts a user's sudo rules to roles. The rules that the user has through a Unix group, such as %wheel,
+// become one role per group. All their remaining rules become one more role. The caller fills in who is eligible for
+// each role.
 func (d *Draft) personsRoles(host, account string, allowed []allowance) []role {
 	byGroup := map[string][]allowance{}
 	for _, a := range allowed {
@@ -257,8 +259,11 @@ func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
 	return rules
 }
 
-// isExact reports whether a parsed command means the same as its sudoers text. The caller strips a trailing "" before
-// parsing. That is right for `/bin/x ""`, where "" means "no arguments", but it changes the meaning of `/bin/x y ""`.
+// isExact reports whether the parsed command means the same as the text that is written in sudoers. The two can differ,
+// because the caller strips a trailing "" before parsing.
+//
+// For `/bin/x ""` that is harmless, because there "" just means "no arguments". For a command with arguments, such as
+// `/bin/x y ""`, it changes the meaning.
 func isExact(written string, command policy.Command) bool {
 	return written == string(command) || !strings.Contains(string(command), " ")
 }

@@ -168,8 +168,9 @@ func OutcomeText(e alert.Eligibility) string {
 	}
 }
 
-// answerCommand builds the keep, remove and accept subcommands. Keep and remove sign that decision for the named users.
-// Accept, for which answer is alert.Open, signs the recommended decision for every user who has not been reviewed yet.
+// answerCommand builds one of the subcommands with which a reviewer decides who stays eligible for a role. "keep" and
+// "remove" sign that decision for the named users. "accept" signs the recommended decision for every user who has not
+// been reviewed yet. To build "accept", pass alert.Open as the answer.
 func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example string) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{Use: use, Short: short, Example: "  pim-ssh access eligibility " + example,

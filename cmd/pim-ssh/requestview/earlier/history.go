@@ -25,7 +25,8 @@ type Grant struct {
 	Reports       []term.Field
 }
 
-// NewHistory builds a History from the results of Reports.ReadEarlier.
+// NewHistory formats a requester's earlier grants for a web page. Pass it both results of Reports.ReadEarlier,
+// including the error.
 func NewHistory(e reader.Earlier, err error) History {
 	if err != nil {
 		return History{Failure: failure(err)}

@@ -2,7 +2,8 @@ package layout
 
 import "net/http"
 
-// contentPolicy allows files of the page's own origin and nothing inline, and lets nobody frame the page.
+// contentPolicy is the Content-Security-Policy header. It allows scripts, styles and images only as files from our own
+// origin, never inline. It also forbids showing our pages in a frame.
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 

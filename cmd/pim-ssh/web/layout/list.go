@@ -10,7 +10,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// rowsPerPage keeps a page quick to draw and to refresh.
+// rowsPerPage is the number of rows on one page of a list. It is small so that pages render and refresh quickly.
 const rowsPerPage = 50
 
 // List is one page of the rows that match a search and some filters. Put {{template "list-controls" .}} above its rows,
@@ -77,19 +77,19 @@ func NewList[T any](path string, query url.Values, all []T, text func(T) string,
 
 // Pager holds the position and navigation links of a paged list.
 type Pager struct {
-	First, Last, All int // counted from 1
+	First, Last, All int // the numbers in "51 to 100 of 230"; the first item is 1
 	Start, Previous  string
 	Next             string
 }
 
-// SkipOf returns how many items come before a page.
+// SkipOf returns the URL's "skip" parameter, which is the number of list items before the requested page.
 func SkipOf(query url.Values) int {
 	skip, _ := strconv.ParseUint(query.Get("skip"), 10, 30) // an invalid value means the first page
 	return int(skip)
 }
 
-// NewPager returns the Pager for one page of a list. Its integer arguments are the page's offset, the number of items
-// on it, the page size and the total number of items. Pass a size of 0 if pages differ in size.
+// NewPager returns the Pager for one page of a list. For the page with items 101 to 120 of 120, at 50 per page, skip is
+// 100, shown is 20, size is 50 and all is 120. Pass a size of 0 if pages differ in size.
 func NewPager(path string, query url.Values, skip, shown, size, all int) Pager {
 	link := func(skip int) string {
 		query.Set("skip", strconv.Itoa(max(skip, 0)))
@@ -109,7 +109,8 @@ func NewPager(path string, query url.Values, skip, shown, size, all int) Pager {
 	return p
 }
 
-// NewSummaryList is NewList for requests or grants. {{template "summaries" .Rows}} shows them.
+// NewSummaryList returns one page of a list of requests or grants, with filters for user, role and risk. Render its
+// rows with {{template "summaries" .Rows}}.
 func NewSummaryList(path string, query url.Values, all []requestview.Summary, more ...Facet[requestview.Summary]) List[requestview.Summary] {
 	return NewList(path, query, all, requestview.Summary.SearchText, append([]Facet[requestview.Summary]{
 		{"person", "User", func(s requestview.Summary) string { return string(s.Who) }},

@@ -1,9 +1,11 @@
 // Package layout contains what the web UI and the mobile approval server share: the page layout, the style sheets, the
 // HTTP headers, lists, and how a request looks. It never reads from a broker. Read ui.go first.
 //
-// Parse templates once with Parse, turn one into a Page's body with Render, and send that with Write. In a template,
-// pass everything that comes from a user, a host or a broker through text or brief: html/template escapes markup, and
-// those two stop it from hiding or reordering other text. {{template "card" .}} shows a term.Card.
+// Call Parse once to load your templates. For each page, call Render to produce the Page's body, and Write to send it.
+// {{template "card" .}} shows a term.Card.
+//
+// In a template, pass all text from a user, a host or a broker through the function "text" or "brief". html/template
+// only escapes markup. Those two functions also escape characters that could hide or reorder other text.
 package layout
 
 import (
@@ -31,7 +33,8 @@ var (
 	icon string
 )
 
-// Templates are parsed on first use: this package is part of pim-ssh, which starts before every ssh connection.
+// Templates returns a set of templates, parsing them on first use. Parsing them at startup would slow down ssh, which
+// runs pim-ssh before every connection.
 type Templates func() *template.Template
 
 // pages holds only the layout's own templates.
@@ -41,7 +44,8 @@ func parseLayout() *template.Template {
 	return template.Must(template.New("").Funcs(functions).ParseFS(templates, "*.html"))
 }
 
-// Parse adds embedded templates to the layout. A mistake in any of them panics at the first Render.
+// Parse returns the layout's own templates plus those in files that match the patterns. They are parsed lazily, so a
+// syntax error causes a panic only at the first call to Render.
 func Parse(files fs.FS, patterns ...string) Templates {
 	return sync.OnceValue(func() *template.Template { return template.Must(parseLayout().ParseFS(files, patterns...)) })
 }
@@ -55,10 +59,10 @@ func Render(t Templates, name string, data any) (template.HTML, error) {
 	return template.HTML(b.String()), nil
 }
 
-// Page is one document.
+// Page is the data for one HTML page: its body, and the header and footer around it.
 type Page struct {
 	Title      string // the window title and the page heading
-	Root       string // the URL prefix of Assets, or "" for relative links
+	Root       string // the prefix for links to tabs and static files, such as "/"; if empty, those links are relative
 	HasHeading bool   // Body has its own heading
 	Deployment string // the deployment's name; "" before login
 	Person     string // the logged-in user; may be ""
@@ -88,8 +92,8 @@ func Write(w http.ResponseWriter, status int, p Page) {
 	_ = pages().ExecuteTemplate(w, "layout", p) // writing fails only if the browser has disconnected
 }
 
-// Assets serves the static files that every page needs. It joins the style sheets to save a request, since responses
-// are never cached.
+// Assets adds routes for the static files that every page needs. The two style sheets are served as one file. Our
+// responses are never cached, so that saves an HTTP request on every page load.
 func Assets(mux *http.ServeMux) {
 	for name, content := range map[string]string{"style.css": baseStyle + requestStyle, "common.js": script, "icon.svg": icon} {
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {

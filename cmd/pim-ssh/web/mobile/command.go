@@ -58,9 +58,11 @@ func Command(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// checkNoBroker fails if a broker is installed on this machine, because that broker could then choose what passkeys
-// sign. The root argument is the root directory of the file system. As a separate safeguard, a policy is invalid if it
-// gives this server a broker's host name.
+// checkNoBroker fails if a broker is installed on this machine. A compromised broker could then control this server,
+// and choose what approvers' passkeys sign. For the same reason, policy validation refuses to give this server the host
+// name of a broker.
+//
+// The root argument is the root directory of the file system to check.
 func checkNoBroker(root string) error {
 	for _, name := range []string{"usr/sbin/pim-brokerd", "etc/pim-ssh/broker.yaml", "var/lib/pim-ssh/broker"} {
 		path := filepath.Join(root, name)
@@ -89,7 +91,8 @@ func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*s
 		return nil, err
 	}
 
-	// Pages show UTC, even if the server was started on a terminal, where cards would have its local time.
+	// Replace the terminal, so that times on web pages are in UTC. If the server was started from a real terminal, they
+	// would otherwise be in the server's local time.
 	env = env.With(term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: true}))
 	s := &server{env: env, log: log, chain: follower{newest: c},
 		certificate: certificate{file: set.Certificate, keyFile: set.Key},

@@ -23,7 +23,8 @@ const (
 	idAt       = 55
 )
 
-// presentAndVerified are the flags of authenticator data that every passkey's signature must have.
+// presentAndVerified holds the WebAuthn flags "user present" (0x01) and "user verified" (0x04). Every signature by a
+// passkey must have both.
 const presentAndVerified = 0x01 | 0x04
 
 // COSE algorithm numbers.
@@ -62,7 +63,8 @@ func parseCredential(attestation []byte, page policy.Page) (key statement.Key, i
 	return key, data[idAt:keyAt], err
 }
 
-// checkCreation checks in the WebAuthn client data that the passkey was created on this site, for this link.
+// checkCreation checks the WebAuthn client data of a newly created passkey. Its origin must be this server's URL
+// (page), and its challenge must be the invitation's path (link).
 func checkCreation(clientData []byte, page policy.Page, link string) error {
 	var browser struct {
 		Type      string      `json:"type"`
@@ -79,7 +81,8 @@ func checkCreation(clientData []byte, page policy.Page, link string) error {
 	return nil
 }
 
-// parseCOSEKey returns the key as a policy lists it. Extensions may follow the key in data.
+// parseCOSEKey converts a passkey's public key from WebAuthn's COSE format to the SSH format that the policy uses. It
+// ignores any bytes after the key, because WebAuthn extensions may follow it.
 func parseCOSEKey(data []byte, page policy.Page) (statement.Key, error) {
 	var public struct {
 		Algorithm int    `cbor:"3,keyasint"`

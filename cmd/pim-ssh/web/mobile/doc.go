@@ -1,10 +1,13 @@
 // Package mobile implements the mobile approval server (pim-ssh web mobile), on which approvers decide requests from a
-// phone, and pim-ssh account passkey, which enrols a phone's passkey.
+// phone. It also implements pim-ssh account passkey, which enrols a phone's passkey.
 //
-// The server never holds a key that can grant access. It drafts ordinary signed messages, a passkey signs them, and
-// brokers and hosts verify them. Each tap is two HTTP requests: one fetches the draft, and one submits the signature.
-// Between the two, and for the twelve hours of a session, the browser holds all state, encrypted by the server. An
-// anonymous client therefore cannot fill the server's memory, and a restart does not log users out.
+// The server never holds a key that can grant access. It only prepares an unsigned message, called a draft. The user's
+// passkey signs the draft, and brokers and hosts verify it like any other signed message. Each signature (a "tap" in
+// the code) takes two HTTP requests: one fetches the draft, and one submits the signature.
+//
+// The server stores nothing between those two requests, or during a twelve-hour login session. It encrypts that state
+// and gives it to the browser to keep. So an anonymous client cannot fill the server's memory, and a restart does not
+// log users out.
 //
 // Read server.go first, then session.go and decision.go.
 package mobile

@@ -37,8 +37,8 @@ func (s *server) draftEnrolment(_ http.ResponseWriter, r *http.Request) (reply, 
 	return reply{Challenge: []byte(i.path), Person: i.person}, nil
 }
 
-// trialTicket encrypts a new passkey's public key, which the browser holds between the two enrolment steps draftTrial
-// and enrol.
+// trialTicket is used to encrypt a new passkey's public key during enrolment. draftTrial sends the encrypted key to the
+// browser, which passes it back to the enrol handler together with a test signature.
 const trialTicket purpose[statement.Key] = "trial"
 
 // trialDraft is what a new passkey signs. Its payload is not a valid message, so the signature authorises nothing.

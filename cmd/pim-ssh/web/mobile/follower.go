@@ -22,7 +22,8 @@ type follower struct {
 	updates singleflight.Group
 }
 
-// client returns a client for one goroutine.
+// client returns a new broker client for the given user, with the newest policy. A client is not safe for concurrent
+// use, so each goroutine needs its own.
 func (f *follower) client(person statement.Person) *client.Client {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -35,7 +36,8 @@ func (f *follower) policy() *policy.Document {
 	return f.newest.Policy()
 }
 
-// update fetches new policy revisions. Concurrent callers share one fetch, so it ignores the cancellation of ctx.
+// update fetches new policy revisions. Concurrent callers share one fetch. Cancelling ctx does not stop the fetch,
+// because other callers may still be waiting for it.
 func (f *follower) update(ctx context.Context) error {
 	_, err, _ := f.updates.Do("", func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout)

@@ -17,17 +17,21 @@ import (
 // invitationLife is how long pim-ssh passkey add waits for the phone.
 const invitationLife = 5 * time.Minute
 
-// An invitation lets the holder of its code create one passkey, which is sent to the waiting passkey add command. It
-// ends when that command disconnects. The passkey has no rights until the stewards add it to the policy.
+// An invitation lets a phone create one passkey, if it knows the invitation's secret code. The command "pim-ssh passkey
+// add" opens the invitation and waits to receive the passkey's public key. The invitation ends if that command
+// disconnects.
+//
+// The passkey has no rights until the stewards add it to the policy.
 type invitation struct {
 	person statement.Person
-	path   string             // see invitationPath
+	path   string             // the URL path that contains the hash of the secret code; see invitationPath
 	made   chan statement.Key // receives the passkey; closed if a newer invitation replaces this one
 }
 
-// invitationPath returns the URL path that pim-ssh passkey add requests to open an invitation. The user signs the path
-// in the same way as a read from a broker (statement.Read). Brokers have no such path, so this server cannot reuse the
-// signature to read from them.
+// invitationPath returns the URL path that "pim-ssh passkey add" requests in order to open an invitation.
+//
+// The command authenticates by signing this path, with the same kind of message that it uses to read from brokers
+// (statement.Read). This server cannot replay that signature to read from the brokers, because they have no such path.
 func invitationPath(code string) string {
 	return fmt.Sprintf("/invitation/%x", sha256.Sum256([]byte(code)))
 }
@@ -75,8 +79,8 @@ func (is *invitations) remove(i *invitation) bool {
 	return waits
 }
 
-// invite handles the request of pim-ssh passkey add. It sends the response headers at once, and the passkey when a
-// phone has created it.
+// invite handles the HTTP request with which "pim-ssh passkey add" opens an invitation. It sends the response headers
+// at once, and keeps the response open. When a phone has created a passkey, it sends the public key as the body.
 func (s *server) invite(w http.ResponseWriter, r *http.Request) {
 	person, err := s.inviter(r)
 	if err != nil {
@@ -124,7 +128,8 @@ func (s *server) inviter(r *http.Request) (statement.Person, error) {
 		return "", errNoInviter
 	}
 
-	_ = s.chain.update(r.Context()) // enrolment also works while the brokers are down
+	// Ignore the error and use the last known policy, so that passkeys can be enrolled while the brokers are down.
+	_ = s.chain.update(r.Context())
 	chain := s.chain.client("").Chain()
 	now := s.env.Clock()
 	if read.Deployment != chain.Deployment() || !chain.Current().ListsKey(read.Person, opened.Signers[0].Key) {

@@ -16,13 +16,15 @@ import (
 	"pim-ssh/broker/inflight"
 )
 
-// The limits that pim-ssh-page(8) states.
+// The server's limits on sizes, connections, request rates and time. The man page pim-ssh-page(8) documents them.
 const (
 	maxHeader = 8 << 10 // the size of a request's headers in bytes; net/http allows 4 KiB on top of this
 	maxBody   = 16 << 10
 
-	maxConnections       = 512 // unauthenticated connections must fit into half of the systemd unit's memory
-	maxSourceConnections = 32  // keeps one address from using up all connections
+	// maxConnections is low enough that unauthenticated clients can use at most half of the memory that the systemd
+	// unit allows.
+	maxConnections       = 512
+	maxSourceConnections = 32 // keeps one address from using up all connections
 
 	sourceBurst  = 200  // requests that one address may send in a burst
 	sourceRefill = 10   // requests per second that one address may send after its burst

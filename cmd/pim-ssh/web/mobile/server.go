@@ -48,7 +48,8 @@ func (s *server) handler() http.Handler {
 	routes.Handle("GET /page.js", http.FileServerFS(files))
 	routes.Handle("GET /page.css", http.FileServerFS(files))
 
-	// Passkey enrolment requires a signature from a listed key, and then the invitation's code.
+	// These routes enrol a passkey. The first requires a signature from a key in the policy, and opens an invitation.
+	// The others require that invitation's secret code.
 	routes.HandleFunc("GET /invitation/{hash}", s.invite)
 	routes.HandleFunc("GET /enrol/{code}", s.showEnrolment)
 	routes.Handle("POST /enrol/{code}/draft", s.step(s.draftEnrolment))
@@ -91,7 +92,7 @@ func (s *server) admitStranger(r *http.Request) (release func(), err error) {
 
 // reply is the JSON response to page.js at each step of signing with a passkey.
 type reply struct {
-	// These fields are set in the response to a draft step.
+	// These fields are set when the server asks the browser to sign something with a passkey, or to create a passkey.
 	Challenge  []byte           `json:"challenge,omitzero"`
 	Ticket     string           `json:"ticket,omitzero"`     // the browser sends this back with the signature
 	Person     statement.Person `json:"person,omitzero"`     // the user to create a passkey for

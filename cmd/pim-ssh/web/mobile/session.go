@@ -12,9 +12,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// To log in, the user's passkey signs a message that contains their name, so the server must know the name in advance.
-// It normally takes the name from personCookie. If that cookie is missing or names someone else, the passkey signs
-// twice: once to show who the user is, and once to log in.
+// The cookies and the ticket that are used for logging in.
+//
+// A user logs in by signing a message that contains their name, so the server must know the name before it can prepare
+// the message. It normally takes the name from personCookie, which an earlier login set. If that cookie is missing or
+// names someone else, the passkey signs twice: first to reveal whose it is, and then to log in.
 const (
 	sessionCookie purpose[session]          = "__Host-session"
 	personCookie  purpose[statement.Person] = "__Host-person"
@@ -23,8 +25,9 @@ const (
 
 const personCookieLife = 400 * statement.Day // the longest cookie lifetime that browsers allow
 
-// session is the content of sessionCookie. Draft holds the login message and a temporary key for reading from the
-// brokers. Tap is the passkey's signature of that message.
+// session is a user's login, which is stored encrypted in sessionCookie. The Draft field holds the login message, and a
+// temporary key with which the server reads from the brokers for this user. The Tap field holds the passkey's signature
+// of that message.
 type session struct {
 	Person statement.Person `json:"person"`
 	Draft  client.Draft     `json:"draft"`
@@ -33,7 +36,8 @@ type session struct {
 
 // ticket records what the server asked a passkey to sign.
 type ticket struct {
-	// "" if the user is not known yet; the passkey then signs a random Draft, just to show whose it is.
+	// Person is the user who is expected to sign. It is "" if we do not know yet who is logging in. Draft is then
+	// random data, which the passkey signs only so that we can find its owner.
 	Person statement.Person `json:"person,omitzero"`
 	Draft  client.Draft     `json:"draft"`
 	At     statement.Time   `json:"at"`
@@ -51,7 +55,8 @@ var (
 		"the stewards have signed the change")
 )
 
-// ask returns the reply that tells the browser to sign a draft message with a passkey.
+// ask returns the response that makes the browser sign d with the user's passkey. The response includes d in an
+// encrypted ticket, which the browser sends back with the signature.
 func (s *server) ask(p purpose[ticket], person statement.Person, d client.Draft) (reply, error) {
 	sealed, err := p.seal(s.sealer, ticket{person, d, s.env.Clock()})
 	return reply{Challenge: d.Challenge(), Ticket: sealed}, err
@@ -112,9 +117,11 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 	return reply{Reload: true}, errors.Join(s.remember(w, person), writeCookie(s, w, sessionCookie, signed, statement.MaxSession))
 }
 
-// whoTapped returns the user whose passkey made the signature. It first tries the user named in the ticket. Only if
-// that fails does it try every passkey in the policy, which is rate-limited and may have to queue. All bad signatures
-// get the same error.
+// whoTapped returns the user whose passkey made the signature in tap. It first tries the user whom we expected,
+// t.Person. If that fails, it tries every passkey in the policy. That search is expensive, so it is rate-limited and
+// may have to wait its turn.
+//
+// The error is the same whatever is wrong with the signature.
 func (s *server) whoTapped(r *http.Request, t ticket, tap client.Tap) (statement.Person, error) {
 	_ = s.chain.update(r.Context()) // if the brokers are down, s.resume reports the error later
 	if t.Person != "" && s.chain.client(t.Person).StartSession(t.Draft, tap) == nil {

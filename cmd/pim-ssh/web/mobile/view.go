@@ -61,7 +61,7 @@ func tabs(r *http.Request) []layout.Tab {
 		{Name: "Current access", Link: "access", Current: r.URL.Path == "/access"}}
 }
 
-// show serves a view that needs no session.
+// show renders the named template and sends it as a page. It is for pages that need no login.
 func (s *server) show(w http.ResponseWriter, title, name string, data any) {
 	body, err := layout.Render(views, name, data)
 	if err != nil {
