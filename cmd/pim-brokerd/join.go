@@ -14,11 +14,11 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// quarantineDir holds broker data that was moved aside, in one subdirectory for each time.
+// quarantineDir holds broker data that was moved aside. Each move creates a new subdirectory.
 const quarantineDir = "quarantine"
 
-// joinCommand creates this broker's data for joining an existing cluster, and prints the command with which an operator
-// adds it. Running it again prints the same command.
+// joinCommand is pim-brokerd join. It creates the data that this broker needs to join an existing cluster. It then
+// prints the command that an operator must run to add the broker. Running join again prints the same command.
 func joinCommand(flags *flag.FlagSet) program.Action {
 	dir := dirFlag(flags)
 	start := startFlag(flags)

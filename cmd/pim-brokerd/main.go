@@ -34,7 +34,7 @@ func printError(err error) {
 	}
 	if os.Geteuid() != 0 {
 		fmt.Fprintln(os.Stderr, "  try: run the same command as root (sudo)")
-	} else if errors.As(err, new(*fs.PathError)) { // the service has no capabilities, so file modes apply even to root
+	} else if errors.As(err, new(*fs.PathError)) { // even root can be denied, because the systemd unit drops all capabilities
 		fmt.Fprintln(os.Stderr, "  try: make root the owner of the broker's files, for example: chown -R root:", brokerDir)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // version and commit are set by the Makefile (-ldflags "-X main.version=…").
 var version, commit = "dev", ""
 
-// Self returns this broker's status for another broker.
+// Self returns this broker's own status, which it sends to other brokers when they ask.
 func (m *member) Self() api.PeerStatus {
 	node := m.node.Load()
 	said := api.PeerStatus{Name: m.name, Disk: node.Disk(), Rules: event.Rules, Version: version, Now: clock()}
@@ -42,7 +42,7 @@ func (m *member) Self() api.PeerStatus {
 	return said
 }
 
-// Seats are raft's members as far as this broker knows.
+// Seats returns the members of the raft cluster, as far as this broker knows them.
 func (m *member) Seats() []server.Seat {
 	var same []server.Seat
 	for _, seat := range m.node.Load().Seats() {
@@ -56,8 +56,9 @@ func (m *member) Chain() policy.Chain { return m.node.Load().Chain() }
 
 const cloneCheckEvery = 10 * time.Second
 
-// stopIfClone returns an error if it finds another process using this broker's key at this broker's listed address. The
-// other brokers cannot tell the two apart, so both would use the same raft vote.
+// stopIfClone periodically connects to the address that the policy lists for this broker. It returns an error if a
+// different process answers there with this broker's key. A clone is dangerous because the other brokers cannot tell it
+// from the original, so both would vote as the same raft member.
 func (m *member) stopIfClone(ctx context.Context) error {
 	for {
 		own := policy.Broker{Address: m.listed()[m.name].Address, Identity: m.secrets.identity}

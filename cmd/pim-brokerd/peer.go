@@ -34,9 +34,9 @@ func (m *member) listed() map[statement.BrokerName]policy.Broker {
 	return node.Chain().Current().Brokers
 }
 
-// brokers returns the keys that may open a raft connection: those of all brokers that the policy has ever listed. A
-// removed broker is allowed to connect only so that it can be told why it is refused. Package transport does the
-// remaining checks.
+// brokers returns the keys that may open a raft connection. These are the keys of all brokers that the policy has ever
+// listed. Removed brokers are included only so that they can be told why they are refused. Package transport does the
+// remaining checks once the connection is open.
 func (m *member) brokers() []statement.Key {
 	node := m.node.Load()
 	if node == nil {
@@ -99,7 +99,7 @@ func (m *member) Index(ctx context.Context, leader statement.BrokerName) (uint64
 	return m.calls.Index(ctx, to)
 }
 
-// Sum asks the leader for the running checksum after the given number of events.
+// Sum asks the leader for its checksum of the audit log, from the start up to the given number of events.
 func (m *member) Sum(ctx context.Context, leader statement.BrokerName, events uint64) (statement.Hash, error) {
 	to, err := m.listedBroker(leader)
 	if err != nil {
@@ -112,7 +112,8 @@ func (m *member) Sum(ctx context.Context, leader statement.BrokerName, events ui
 	return sum, archivedIfExpired(err)
 }
 
-// archivedIfExpired wraps err in carryover.ErrArchived if another broker answered that it has dropped the events.
+// archivedIfExpired marks a broker.Expired error as carryover.ErrArchived. Another broker answers with that error when
+// the requested events have been archived and it has deleted its own copy.
 func archivedIfExpired(err error) error {
 	if broker.KindOf(err) == broker.Expired {
 		return fmt.Errorf("%w: %w", carryover.ErrArchived, err)
@@ -120,7 +121,7 @@ func archivedIfExpired(err error) error {
 	return err
 }
 
-// Carryover asks another broker for its archive snapshot.
+// Carryover asks another broker for its archive snapshot, which is the brokers' state after the last archived event.
 func (m *member) Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error) {
 	to, err := m.listedBroker(from)
 	if err != nil {
@@ -167,7 +168,7 @@ func (m *member) Leader(ctx context.Context) (policy.Broker, bool, error) {
 	}
 }
 
-// ReadLinearizableAsLeader calls fn with the state if this broker leads.
+// ReadLinearizableAsLeader calls fn with the up-to-date replicated state. It fails unless this broker is the leader.
 func (m *member) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error {
 	return m.node.Load().ReadLinearizableAsLeader(ctx, fn)
 }

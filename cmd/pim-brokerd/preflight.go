@@ -24,8 +24,11 @@ func preflightCommand(flags *flag.FlagSet) program.Action {
 	}
 }
 
-// preflight checks the broker's data in a child process, because damaged data can crash or hang its reader. If the
-// child merely reports an error, preflight returns false and nil, and cluster.Open repeats the check to get that error.
+// preflight checks the broker's data in a child process, because reading damaged data can crash or hang a process. A
+// crash or a hang is returned as an error.
+//
+// If the child exits with an ordinary error, preflight returns false and nil. cluster.Open then repeats the check in
+// this process, to get the error's details.
 func preflight(ctx context.Context, dir string) (isIntact bool, err error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -166,8 +166,9 @@ func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) 
 	return body, log.State(), nil
 }
 
-// checkedEntries yields the given events while appending them to a Merkle tree. At the end it yields an error unless
-// the tree matches head. This detects a file that changed after it was verified.
+// checkedEntries passes on the events of a restore file, and detects whether the file has changed since it was
+// verified. It adds each event to a Merkle tree. After the last event, it yields an error unless the tree's size and
+// root hash match head.
 func checkedEntries(from tiles.Edge, entries iter.Seq2[[]byte, error], head statement.LogHead) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		tree := tiles.TreeAfter(from, nil)

@@ -16,11 +16,11 @@ import (
 // restoredFile holds the hash of the signed message that authorised this broker's last restore.
 const restoredFile = "restored"
 
-// checkEpochIsNew refuses a restore unless its epoch number is higher than any that this broker has used. Repeating the
-// last restore is allowed.
+// checkEpochIsNew refuses a restore unless its epoch is higher than any that this broker has used. The epoch is a
+// number that each restore from backup increases. Repeating the last restore is allowed.
 //
-// Each restore starts a new epoch, but an old backup does not tell the operator which numbers were used after it. Hosts
-// would refuse a lower number, and a reused number would look to auditors like a fork of the audit log.
+// An operator can choose too low a number by mistake, because an old backup does not show later restores. Hosts would
+// refuse a lower epoch, and a reused epoch would look to auditors like a fork of the audit log.
 func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
 	newest := newestEpoch(dir)
 	last, err := os.ReadFile(filepath.Join(dir, restoredFile))
@@ -32,7 +32,8 @@ func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
 		"pim-ssh cluster restore BACKUP --epoch %d", epoch, newest, newest+1)
 }
 
-// newestEpoch returns the highest epoch in this broker's audit log directories, including those that were moved aside.
+// newestEpoch returns the highest epoch (a number that each restore increases) that this broker has used. It searches
+// the current audit log directory, and those that earlier restores moved aside.
 func newestEpoch(dir string) (newest uint64) {
 	published, _ := fs.Glob(os.DirFS(dir), auditLogDir+"*/epoch-*") // the pattern is well formed
 	for _, name := range published {

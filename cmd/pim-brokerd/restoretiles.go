@@ -12,9 +12,11 @@ import (
 	"pim-ssh/broker/audit/tiles"
 )
 
-// copyOldTiles copies the tiles (files of Merkle tree hashes) for archived events into a restored broker's audit log,
-// because backups do not contain them. It looks in this broker's earlier audit logs, and in the archive directory if
-// one is given. A missing tile only causes a warning.
+// copyOldTiles completes a restored broker's audit log. The log's Merkle tree is stored in files called tiles, and
+// backups lack the tiles for archived events.
+//
+// copyOldTiles copies those tiles from this broker's earlier audit logs, or from the archive directory if one is given.
+// A missing tile only causes a warning.
 func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	var sources []audit.Source
 	earlier, _ := fs.Glob(os.DirFS(dir), auditLogDir+"-before-epoch-*") // the pattern is well formed
@@ -29,7 +31,8 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	copied := edge.Over(tiles.FromFS(os.DirFS(auditLog)))
 	missing := 0
 	first := ""
-	for name := range tiles.FullTiles(0, edge.Size) { // each tile comes after those that are needed to verify it
+	// Verifying a tile needs other tiles. FullTiles lists those first, so they are copied before they are needed.
+	for name := range tiles.FullTiles(0, edge.Size) {
 		data := findTile(sources, name, func(data []byte) error {
 			return tiles.CheckFile(tiles.Edge{Tiles: map[string][]byte{name: data}}.Over(copied), edge.LogHead, name, data)
 		})

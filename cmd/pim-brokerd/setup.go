@@ -121,9 +121,10 @@ func (f setupFlags) run() error {
 	return f.print(result, "It is running, and starts at boot.")
 }
 
-// settings returns the intended content of broker.yaml, both parsed and as text. While the broker is waiting for its
-// first policy, a listen line that an earlier setup wrote is updated to the new address. A line that the user wrote is
-// kept.
+// settings returns the intended content of broker.yaml, both parsed and as text.
+//
+// Setup can be repeated with a new address while the broker is waiting for its first policy. In that case the "listen"
+// setting is updated if an earlier setup wrote it, but kept if the user wrote it.
 func (f setupFlags) settings(path string) (config, []byte, error) {
 	dir, err := filepath.Abs(cmp.Or(f.dir, brokerDir))
 	if err != nil {
@@ -164,8 +165,8 @@ const settingsTemplate = `# The settings of this broker; see broker.yaml(5). Not
 dir: %q
 `
 
-// firstSettings returns the text of a new broker.yaml. If the broker already has data, it has been running on the
-// default listen address, so the new file keeps that address.
+// firstSettings returns the text of a new broker.yaml. A broker that already has data has been running without this
+// file, and therefore on the default listen address. For such a broker, the new file keeps the default address.
 func firstSettings(address, dir string) []byte {
 	if _, err := storage.ReadID(dir); !errors.Is(err, storage.ErrEmpty) {
 		address = defaultListen
@@ -210,8 +211,8 @@ func checkPort(c config) error {
 	if err == nil {
 		return listener.Close()
 	}
-	// Read the port that an earlier setup saved. If broker.yaml is unreadable, assume that another program is using the
-	// port.
+	// The port may be busy because this broker already uses it, so compare it with the port in broker.yaml. If that
+	// file is unreadable, assume that another program is using the port.
 	saved, _ := readConfig("")
 	_, port, _ := net.SplitHostPort(c.Listen)
 	if errors.Is(err, syscall.EADDRINUSE) && isInvited(c.Dir) && strings.HasSuffix(saved.Listen, ":"+port) {
@@ -241,14 +242,15 @@ func (f setupFlags) invite(c config, name statement.BrokerName) (setupJSON, erro
 	return setupJSON{name, "waiting", line.Text(), line.Expires, "pim-ssh init " + line.Text()}, err
 }
 
-// chooseName prefers a name that the user has chosen, now or earlier, to one from the address or the machine.
+// chooseName returns the broker's name. It prefers a name that the user chose with --name, in broker.yaml or in an
+// earlier setup. Otherwise it derives a name from the broker's address or the machine's host name.
 func (f setupFlags) chooseName(c config) (statement.BrokerName, error) {
 	if f.name != "" && c.Name != "" && f.name != string(c.Name) {
 		return "", fmt.Errorf("broker.yaml names this broker %s; change name in that file, or leave out --name", c.Name)
 	}
 	earlier, _ := readName(c.Dir) // empty on the first run
 	if string(earlier) == nameFor(invitedAddress(c.Dir)) && !hasPublished(c.Dir) {
-		earlier = "" // discard a name that was only derived from the previous address
+		earlier = "" // The earlier name was just the default for the previous address, so do not treat it as the user's choice.
 	}
 	if chosen := cmp.Or(f.name, string(c.Name), string(earlier)); chosen != "" {
 		return statement.ParseBrokerName(chosen)

@@ -10,7 +10,8 @@ import (
 // startLine starts the broker, now and at each boot.
 const startLine = "systemctl enable --now pim-brokerd"
 
-// checkStart refuses --start with --dir, before anything is written: the unit takes its directory from broker.yaml.
+// checkStart refuses --start together with --dir, because the systemd service takes its data directory from broker.yaml
+// and would ignore --dir. Call it before writing anything.
 func checkStart(start bool, dir string) error {
 	if start && dir != brokerDir {
 		return errors.New("--start and --dir cannot be used together; set dir in broker.yaml, then run: " + startLine)

@@ -34,8 +34,8 @@ const (
 	invitationEvery    = 100 * time.Millisecond // how often to check whether the policy has arrived
 	setupHeaderTimeout = 10 * time.Second
 	setupTimeout       = 2 * time.Minute
-	// maxSetupHeader limits the size of HTTP headers. It is large because clients and hosts that already know this
-	// broker may send it their usual requests, whose headers contain signed messages.
+	// maxSetupHeader limits the size of HTTP headers. It must allow for ordinary API requests, which carry large signed
+	// messages in their headers. Clients and hosts that already know this broker may send such requests during setup.
 	maxSetupHeader = 64 << 10
 	maxHandover    = 512 << 20 // size limit of the uploaded policy, read only from authenticated callers
 )
@@ -53,7 +53,9 @@ type waitingBroker struct {
 // listening.
 func waitForPolicy(ctx context.Context, c config, ready func() error) error {
 	syscall.Umask(0o077)
-	if _, err := storage.ReadID(c.Dir); err == nil { // the broker was stopped just after storing its policy
+	// If the broker's data exists, an earlier run stored the policy but was stopped before it could invalidate the join
+	// code. Finish that step.
+	if _, err := storage.ReadID(c.Dir); err == nil {
 		return endInvitation(c.Dir)
 	}
 

@@ -129,7 +129,7 @@ type member struct {
 	log     *slog.Logger
 }
 
-// serve runs a broker on a listener until ctx ends, and calls ready once it answers.
+// serve runs a broker on listener until ctx ends. It calls ready once the broker has started answering requests.
 func serve(ctx context.Context, c config, listener net.Listener, ready func(*cluster.Node) error) error {
 	syscall.Umask(0o077)
 	defer runtime.KeepAlive(make([]byte, heapFloor))
@@ -264,7 +264,7 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*c
 	return ready(node)
 }
 
-// waitingHint returns what to do when this broker waits for others.
+// waitingHint returns advice for the admin while this broker cannot reach a majority of the brokers.
 func (m *member) waitingHint(node *cluster.Node) string {
 	for name, refusal := range node.Refusals() {
 		return fmt.Sprintf("%s says: %s", name, refusal.Why)

@@ -87,8 +87,8 @@ func listen(log *slog.Logger) (agent.Sockets, error) {
 	return s, nil
 }
 
-// notify tells systemd about the agent's state. It times out if PID 1 is not reading its socket, because the agent's
-// main loop calls it and must keep ending grants.
+// notify tells systemd about the agent's state. The write has a timeout, in case systemd is not reading its socket.
+// Otherwise it could block the agent's main loop, which must keep running to end grants.
 func notify(log *slog.Logger, state string) {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {
@@ -97,7 +97,7 @@ func notify(log *slog.Logger, state string) {
 
 	conn, err := net.Dial("unixgram", socket)
 	if err == nil {
-		limit := time.Minute // at the start, systemd is waiting for this message
+		limit := time.Minute // use a long timeout, because systemd waits for the message that the agent has started
 		if state == daemon.SdNotifyWatchdog {
 			limit = 50 * time.Millisecond // give up quickly, because the next watchdog message follows soon
 		}

@@ -12,8 +12,9 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// checkConfig is `pim-hostd check-config FILE`. It applies the agent's checks, but never falls back to the saved copy,
-// and a missing file is an error. It also checks the settings that the agent validates only when it uses them.
+// checkConfig is `pim-hostd check-config FILE`. It validates a host.yaml as the agent does, but more strictly. A
+// missing file is an error, and there is no fallback to the last valid copy. It also checks settings, such as the
+// broker's address, that the agent does not validate until it uses them.
 func checkConfig(w io.Writer, path string) error {
 	data, err := bounded.ReadFile(path)
 	if err != nil {
@@ -46,7 +47,7 @@ func checkConfig(w io.Writer, path string) error {
 	return nil
 }
 
-// checkInstalledConfig is checkConfig for the host's own file, which is optional.
+// checkInstalledConfig validates this host's own host.yaml. Unlike checkConfig, it accepts a missing file.
 func checkInstalledConfig(w io.Writer, path string) error {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		fmt.Fprintln(w, path, "does not exist, so the default settings apply")

@@ -233,7 +233,7 @@ var makeAccountCommand = program.Command{
 	Setup:   withoutArguments(makeAccount),
 }
 
-// withoutArguments returns the Setup of a command that has neither flags nor arguments.
+// withoutArguments adapts action for the program.Command.Setup field of a command that takes no flags or arguments.
 func withoutArguments(action func(context.Context) error) func(*flag.FlagSet) program.Action {
 	return program.NoFlags(func(ctx context.Context, _ []string) error { return action(ctx) })
 }

@@ -22,7 +22,7 @@ import (
 type config struct {
 	Exempt     []configfiles.Exempt
 	ExemptKeys []policy.ExemptKey
-	Accept     []string // accepted findings of doctor, as "ID WHERE"
+	Accept     []string // findings of `pim-hostd doctor` that the admin has chosen to tolerate, each as "ID WHERE"
 	Broker     string   // host:port to dial instead of the policy's addresses; the broker's key must still match
 	Proxy      string   // the URL of an HTTP proxy; never print it, because it may contain a password
 	Metrics    metricsConfig
@@ -72,8 +72,8 @@ var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "ex
 	"accept", "broker", "proxy", "metrics", "pool", "name", "chain", "token_command", "address", "key_type",
 	"account_uids", "first", "last", "keep_sudoers", "any_command"}
 
-// readConfig reads host.yaml, which may be missing. Unknown or repeated keys, commands that are not exact, and invalid
-// accounts are errors with file and line.
+// readConfig reads host.yaml, which may be missing. It rejects unknown or repeated keys, invalid account names, and
+// exempt sudo commands that are not spelled out exactly. Errors name the file and the line.
 func readConfig(path string) (config, error) {
 	data, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +93,8 @@ func parseConfig(path string, data []byte) (config, error) {
 	return w.config(path, data)
 }
 
-// config checks the values. It uses the file's path and data only to locate a mistake.
+// config validates the decoded host.yaml and converts it to a config. path and data are used only to put the file name
+// and line number in errors.
 func (w configYAML) config(path string, data []byte) (config, error) {
 	at := func(setting ...any) string { return yamlfile.Locate(path, data, setting...) }
 	c := config{Broker: w.Broker, Proxy: w.Proxy, Metrics: w.Metrics}

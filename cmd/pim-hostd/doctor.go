@@ -36,7 +36,7 @@ type doctorOptions struct {
 	noLogins    bool // --no-logins: skip the check that logins would work
 	noPackage   bool // --no-package: skip verifying the package's files
 	trial       bool // --trial: check only whether enforce would succeed
-	inputs      bool // --inputs: only print doctor.HashInputs, for the agent
+	inputs      bool // --inputs: only print a hash of everything that the checks read; used by the agent
 }
 
 // declare adds the flags that set the options.
@@ -99,8 +99,8 @@ func runDoctor(ctx context.Context, e doctorOptions) error {
 
 func failsDoctor(f doctor.Finding) bool { return !f.Accepted && f.Kind != finding.Warning }
 
-// check runs the selected checks. It holds the lock on /etc only while it checks the enforcement or does a trial run of
-// enforce.
+// check runs the selected checks. Only doctor.CheckEnforcement and the trial run of `pim-hostd enforce` hold the lock
+// that keeps other pim-hostd commands from changing /etc.
 func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Report, error) {
 	if e.rest {
 		p.SkipLogins = e.noLogins
@@ -126,8 +126,9 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 				"the agent cannot start, because this host was enrolled with a different machine-id", storage.ReplaceHint))
 		}
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
-		// Report cloud agents, which let a cloud's API run commands as root. Only a full doctor run does this. In
-		// pim-hostd's periodic checks, the finding would mark the host as not ready.
+		// Report any cloud provider's agent, through which the provider's API can run commands as root. Only a full
+		// doctor run reports this. pim-hostd's periodic checks skip it, because the finding would mark the host as not
+		// ready.
 		for _, agent := range thisMachine().CloudAgents() {
 			r.Findings = append(r.Findings, agent.Finding(p.Accept))
 		}
@@ -152,11 +153,12 @@ func hostState() doctor.HostState {
 	return p
 }
 
-// doctorLimit limits one run, including its wait for a running enforce.
+// doctorLimit is the timeout of one `pim-hostd doctor` run. It allows for first waiting until a running `pim-hostd
+// enforce` has finished.
 const doctorLimit = enforceLimit + time.Minute
 
-// doctorInUnit runs `pim-hostd doctor` in a unit of its own, because the agent's unit does not see everything that sshd
-// sees. systemd limits its time.
+// doctorInUnit returns a function that runs `pim-hostd doctor` in a separate systemd unit, with a timeout. The checks
+// cannot run inside the agent, whose sandbox hides some of what sshd sees.
 func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.Finding, error) {
 	return func(ctx context.Context) ([]finding.Finding, error) {
 		program := append([]string{platform.Programs.Hostd, "doctor", "-o", "json"}, args...)
@@ -169,8 +171,8 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 	}
 }
 
-// findingsIn extracts the findings from the JSON of a doctor.Report. It ignores the other fields: if doctor could not
-// read the policy, the report has no valid host name, and decoding that field would fail.
+// findingsIn decodes only the findings from the JSON of a doctor.Report. Decoding the whole report could fail, because
+// its host name is invalid whenever doctor cannot read the policy.
 func findingsIn(out []byte) ([]finding.Finding, error) {
 	var report struct{ Findings []finding.Finding }
 	if err := json.Unmarshal(out, &report); err != nil {
@@ -179,7 +181,8 @@ func findingsIn(out []byte) ([]finding.Finding, error) {
 	return report.Findings, nil
 }
 
-// checks returns the functions by which the agent notices that the host no longer enforces.
+// checks returns the health checks that the agent runs, for example to notice that the host has stopped enforcing
+// grants.
 func checks(boot func() time.Duration) health.Checks {
 	changes := doctor.ChangeDetector{Platform: platform}
 	return health.Checks{
@@ -187,7 +190,8 @@ func checks(boot func() time.Duration) health.Checks {
 		Inputs:      inputsInUnit,
 		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
 		Rest:        (&restCheck{boot: boot, startedAt: boot()}).run,
-		// The Trial check reuses the Access check's systemd unit name, because the two never run at the same time.
+		// This check can use the same systemd unit name as the Access field above, because the two checks never run at
+		// the same time.
 		Trial: doctorInUnit("pim-hostd-holes", "--trial"),
 	}
 }

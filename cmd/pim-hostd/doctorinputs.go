@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	inputsUnit  = "pim-hostd-inputs"
-	inputsLimit = 10 * time.Second // on a timeout, the agent runs all checks instead
+	inputsUnit = "pim-hostd-inputs"
+	// inputsLimit is the timeout of `pim-hostd doctor --inputs`. After a timeout, the agent cannot tell whether
+	// anything has changed, so it runs all checks.
+	inputsLimit = 10 * time.Second
 )
 
 // printInputs is `pim-hostd doctor --inputs`, which only the agent runs.
@@ -22,11 +24,11 @@ func printInputs(ctx context.Context) error {
 	return err
 }
 
-// inputsInUnit runs `pim-hostd doctor --inputs` in a separate systemd unit. The checks also run outside the agent's
-// sandbox, so both see the same files.
+// inputsInUnit runs `pim-hostd doctor --inputs`, which hashes everything that doctor's checks read. Like the checks, it
+// runs in a systemd unit outside the agent's sandbox, so that it sees the same files as they do.
 //
-// The unit logs only failures. The agent runs journalctl whenever the journal changes, so routine log lines would cause
-// needless work.
+// The unit logs only failures. Routine log lines would cause needless work, because the agent runs journalctl whenever
+// the journal changes.
 func inputsInUnit(ctx context.Context) (string, error) {
 	properties := append([]string{"--property=LogLevelMax=notice", "--setenv=GOMAXPROCS=1", "--setenv=GOGC=400"}, urgent...)
 	out, err := runScanInUnit(ctx, inputsUnit, inputsLimit, properties, platform.Programs.Hostd, "doctor", "--inputs")

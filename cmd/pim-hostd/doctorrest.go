@@ -14,20 +14,23 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// restCheck runs doctor --rest for the agent.
+// restCheck runs `pim-hostd doctor --rest` for the agent. That covers all checks except those for ways to bypass
+// grants.
 type restCheck struct {
 	boot      func() time.Duration
 	startedAt time.Duration // time since boot when the agent started
 
-	unaltered string // doctor.PackageState when the package's files were last verified
-	// round is when the package's files were last verified, in whole hours since the agent started. They are verified
-	// every hour even if they look unchanged, because a disk fault can corrupt a file without changing its timestamps.
+	unaltered string // result of doctor.PackageState when pim-ssh's installed files were last found to be intact
+	// round is the hour, counted from the agent's start, in which pim-ssh's installed files were last verified. They
+	// are verified again every hour even if they look unchanged, because a disk fault can corrupt a file without
+	// changing its timestamps.
 	round int
 }
 
-// run runs `pim-hostd doctor --rest`, which checks everything except ways to bypass grants. The agent checks for those
-// separately, after each configuration change. On an enforcing host that also covers logins, so run skips the login
-// check there.
+// run runs `pim-hostd doctor --rest`, which checks everything except ways to bypass grants.
+//
+// The agent has a separate check for bypasses, which runs after each configuration change. On an enforcing host, that
+// separate check also tests whether logins work, so run passes --no-logins there.
 func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 	args := []string{"--rest"}
 	if enforce.Enforcing() {

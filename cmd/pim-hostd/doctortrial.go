@@ -16,8 +16,8 @@ const (
 	checkTrialFlag  = "trial-for-check"
 )
 
-// tryEnforce does a trial run of enforce in a child process with its own mount namespace. If the trial itself fails,
-// that is reported as a refusal.
+// tryEnforce does a trial run of `pim-hostd enforce`, in a child process with its own mount namespace. If the trial
+// cannot be completed, the error is returned in Outcome.Refusals, like any other reason not to enforce.
 func tryEnforce(ctx context.Context, trialFlag string) doctor.Outcome {
 	ctx, cancel := context.WithTimeout(ctx, enforceLimit)
 	defer cancel()

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// saveDrill saves that custodians tested break-glass, and what failed. The agent reports it to the brokers.
+// saveDrill saves the result of a drill, in which custodians test break-glass access. failed has a message for each
+// failure. The agent later reports the result to the brokers.
 func saveDrill(ctx context.Context, failed []string) error {
 	for _, what := range failed {
 		if err := statement.CheckText(what, statement.MaxItem); err != nil || what == "" {
@@ -20,8 +21,9 @@ func saveDrill(ctx context.Context, failed []string) error {
 	return err
 }
 
-// withLiteralFailures keeps the arguments of `pim-hostd drilled` from being parsed as flags. Every release of `pim-ssh
-// breakglass drill` passes failure messages without "--", and a message may begin with a dash.
+// withLiteralFailures inserts "--" before the arguments of `pim-hostd drilled`, so that they are not parsed as flags.
+// The arguments are failure messages, which may begin with a dash. They come from `pim-ssh breakglass drill`, and no
+// release of that command adds "--" itself.
 func withLiteralFailures(args []string) []string {
 	isSyntax := func(arg string) bool { return arg == "--help" || arg == "-h" || arg == "--" }
 	if len(args) == 0 || args[0] != drilledCommand.Name || slices.ContainsFunc(args, isSyntax) {

@@ -40,8 +40,8 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		host.StopServices = true
 	}
 	var before hostUse
-	// Read the host's logins and keys now. Once the host enforces, sshd's configuration no longer names the key files
-	// that automated jobs use.
+	// Collect the host's recent logins and authorised keys before changing anything. Enforcing removes the key files of
+	// automated jobs from sshd's configuration, so those keys could not be found afterwards.
 	if begins {
 		before = readHostUse(ctx)
 	}
@@ -62,7 +62,9 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	fmt.Fprintf(stdout,
 		"%s enforces policy revision %d: a grant is required for sudo, and for logins as %s\n", f.host, f.doc.Revision,
 		grantOnlyNames(f.plan))
-	if fitted, _, err := host.WithSudo(ctx); err == nil { // an error is unlikely, as Apply has just made the same query
+	// Leave out the exemptions that this host's sudo would misread, so that they are not printed. WithSudo is unlikely
+	// to fail, because Apply has just queried sudo in the same way.
+	if fitted, _, err := host.WithSudo(ctx); err == nil {
 		host = fitted
 	}
 	printExemptions(stdout, os.Stderr, host.Plan)
@@ -130,7 +132,7 @@ func withLock(ctx context.Context, change func(context.Context) error) error {
 }
 
 // hostPlan is the configuration that the policy and host.yaml require on a host. The first run of `pim-hostd enforce`
-// prints it, because enforcing may lock out the admin who runs the command.
+// prints the plan's effects, so that the admin notices if enforcing locks them out.
 type hostPlan struct {
 	host   statement.HostName
 	labels map[string]string

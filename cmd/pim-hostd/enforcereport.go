@@ -42,8 +42,8 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
 			text.Join(slices.Sorted(maps.Keys(b.Custodians)), ", "), f.host)
 	}
-	// Suggest the console only if root can really log in there. The empty plan makes CheckConsole report a problem even
-	// if host.yaml accepts it.
+	// Suggest the console only if root can really log in there. Pass an empty plan, because with the real plan
+	// CheckConsole would hide any problem that is listed under "accept" in host.yaml.
 	if f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil {
 		fmt.Fprintln(w, "  log in with root's password at this machine's console")
 	}
@@ -79,8 +79,8 @@ func (f hostPlan) printCrontabs(w io.Writer, when string) {
 	}
 }
 
-// printWaysToRoot lists the remaining ways to become root without a grant, other than the exemptions in host.yaml. It
-// leaves out setuid programs, because searching the disks for them can take minutes.
+// printWaysToRoot lists the ways in which someone can still become root without a grant. It leaves out the exemptions
+// in host.yaml. It also leaves out setuid programs, because searching the disks for them can take minutes.
 func (f hostPlan) printWaysToRoot(ctx context.Context, w io.Writer) {
 	m := thisMachine()
 	m.GrantOnly = text.Strings(f.plan.GrantOnly)
@@ -129,8 +129,8 @@ func grantOnlyNames(p configfiles.Plan) string {
 	return text.Join(p.GrantOnly, ", ")
 }
 
-// warnOfClosedWays warns an admin who became root through pim-ssh that this no longer works. The keys and sudo rules
-// that they used before pim-ssh may have been removed long ago.
+// warnOfClosedWays warns that grants and break-glass keys no longer give access to this host. The admin could be locked
+// out after logging out, because the keys and sudo rules that they used before pim-ssh may have been removed long ago.
 func warnOfClosedWays() {
 	fmt.Fprintln(os.Stderr, "pim-hostd: grants and break-glass keys no longer give access to this host; before you log "+
 		"out, check from another terminal that you can log in and become root without them")

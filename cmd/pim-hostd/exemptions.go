@@ -13,7 +13,8 @@ import (
 
 // printExemptions prints what host.yaml allows without a grant, and warns about risky wildcards.
 func printExemptions(w, warn io.Writer, p configfiles.Plan) {
-	p, _ = p.WithoutRefusedExemptions() // refused exemptions are reported as findings instead
+	// Leave out the exemptions that are refused as unsafe. They are reported elsewhere, as findings.
+	p, _ = p.WithoutRefusedExemptions()
 	for _, e := range p.Exempt {
 		if e.KeepsSudoers {
 			fmt.Fprintf(w, "exempt by host.yaml: %s keeps its own sudo rules\n", e.Account)

@@ -25,8 +25,8 @@ import (
 
 // How long join waits.
 const (
-	joinLimit    = 10 * time.Minute // wait for the network and the brokers when joining a pool
-	contactLimit = time.Minute      // for the agent to reach a broker
+	joinLimit    = 10 * time.Minute // timeout of the enrolment, including a pool host's wait for the network and the brokers
+	contactLimit = time.Minute      // how long to wait for the agent to reach a broker
 )
 
 func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces, yes bool) (joined, error) {
@@ -125,7 +125,8 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 		return err
 	}
 
-	// A pool's machine enrols even if it cannot enforce, because otherwise no operator would see it.
+	// A machine that joins a pool enrols even if the check shows that it cannot enforce. Otherwise it would never
+	// appear in the list of hosts, and no operator would notice it.
 	if err := checkBeforeJoining(ctx, enforces && in.Pool == ""); err != nil {
 		return err
 	}
@@ -158,7 +159,9 @@ func joinPool(ctx context.Context, in join.Invitation) error {
 		return err
 	}
 	for _, file := range []struct{ path, content string }{
-		{poolEnforcedFile, ""}, // without this marker file, pim-hostd-pool.timer would override the mode that join sets
+		// This marker file says that the host's mode has been chosen. Without it, pim-hostd-pool.timer would turn
+		// enforcement on, whichever mode join sets.
+		{poolEnforcedFile, ""},
 		{poolChainFile, string(chain)}, {poolKeyFile, string(key)},
 	} {
 		if err := enforce.WriteFile(file.path, file.content, 0o600); err != nil {

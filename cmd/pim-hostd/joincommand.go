@@ -54,7 +54,9 @@ var joinCommand = program.Command{
 			}
 
 			results := stdout
-			stdout = &program.Output{To: os.Stderr} // keep the output of check, observe and enforce off stdout
+			// Joining runs the code of `pim-hostd check`, `observe` and `enforce`. Send their output to stderr, so that
+			// stdout has only the result of join.
+			stdout = &program.Output{To: os.Stderr}
 			result, err := joinHere(ctx, line, keyType, *enforces, *replaces, *yes)
 			stdout = results
 			if err != nil {

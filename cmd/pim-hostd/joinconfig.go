@@ -18,7 +18,7 @@ import (
 	"pim-ssh/pam/join"
 )
 
-// The files that join writes for a pool's join code.
+// The files in which `pim-hostd join` stores the signed policy and the pool's key, when the host joins a pool.
 const (
 	poolChainFile = "/etc/pim-ssh/pool.chain"
 	poolKeyFile   = "/etc/pim-ssh/pool.key"

@@ -41,8 +41,8 @@ func recentLogins(ctx context.Context) string {
 type sudoCommand struct {
 	by, as  statement.Account
 	command string
-	// hasExtras is true if the sudo call set environment variables or a group. An exemption that lists commands does
-	// not allow either.
+	// hasExtras is true if the sudo call set environment variables or chose a group to run as. Exempting the command in
+	// host.yaml would not allow such a call.
 	hasExtras bool
 }
 
@@ -65,7 +65,8 @@ func countSudoCommands(journal string) map[sudoCommand]int {
 	return seen
 }
 
-// sshdAcceptedHow matches the line of a login: the method, the account, and perhaps a key's fingerprint and what follows.
+// sshdAcceptedHow matches sshd's log line for a successful login. It captures the authentication method and the
+// account. For a login with a key, it also captures the fingerprint and the rest of the line.
 var sshdAcceptedHow = regexp.MustCompile(`^Accepted (\S+) for (\S+) from \S+ port \d+ \S+(?: \S+ (SHA256:\S+)(.*))?`)
 
 // login is an account and the method by which someone logged in to it.

@@ -40,7 +40,8 @@ func confirmRisk(risk error, mayAsk bool) error {
 	return broker.Refusef(broker.Denied, "fix that, then repeat this command", "cancelled; access to this machine has not changed")
 }
 
-// confirmEnrolment checks the stored enrolment's roles and addresses for the risk of a lockout, and calls confirmRisk.
+// confirmEnrolment checks whether enforcing could lock everyone out, because no role applies to this host or its
+// enrolled addresses may be wrong. If so, confirmRisk warns the admin and may ask for confirmation.
 func confirmEnrolment(ctx context.Context, agentDir *storage.AgentDir, mayAsk bool) error {
 	chain, host, err := agentDir.Policy()
 	if err != nil {
@@ -68,8 +69,8 @@ func checkOwnAddress(ctx context.Context, doc *policy.Document, name statement.H
 		if strings.HasPrefix(host+".", shortName+".") || slices.Contains(doctor.OwnAddresses(), ip) {
 			return nil
 		}
-		// Behind NAT, no interface has the public address. Accept the address if it is the only broker's, and that
-		// broker runs on this machine.
+		// Behind NAT, the machine cannot find its public address on any interface. But if the deployment's only broker
+		// runs on this machine, then that broker's address must lead here.
 		for _, b := range doc.Brokers {
 			if strings.HasPrefix(b.Address, host+":") && len(doc.Brokers) == 1 && runsBroker(ctx) {
 				return nil

@@ -73,7 +73,8 @@ func (s *samples) add(name, help string, value float64, label ...string) {
 // flag adds 1 for true and 0 for false.
 func (s *samples) flag(name, help string, is bool) { s.add(name, help, map[bool]float64{true: 1}[is]) }
 
-// addLimits adds the used fraction of each limit, and of the disk that holds the agent's state directory.
+// addLimits adds how close the agent is to each of its limits, as a fraction. It also adds how full the disk with the
+// agent's state directory is.
 func (s *samples) addLimits(name string, used map[string]float64) {
 	for limit, share := range used {
 		s.add(name, program.LimitHelp, share, "limit", limit)
@@ -83,8 +84,10 @@ func (s *samples) addLimits(name string, used map[string]float64) {
 	}
 }
 
-// scrapeState adds the metrics about problems on this host. pim_host_granting is 0 only if the host itself has stopped
-// accepting grants. It stays 1 if the brokers are merely unreachable, because a 0 triggers a critical alert.
+// scrapeState adds the metrics about problems on this host.
+//
+// A value of 0 for pim_host_granting triggers a critical alert. So that metric is 0 only if the host itself has stopped
+// accepting grants, and not if the brokers are merely unreachable.
 func scrapeState(s *samples, halt error, findings []finding.Finding, state hoststate.State) {
 	s.flag("pim_host_granting", "Whether grants can be used on this host.", halt == nil)
 	_, refuses := state.Refusal()
@@ -113,7 +116,8 @@ func (s *samples) addRecordings(r sealing.Stats) {
 	s.add("pim_host_recording_gaps_total", "Gaps in session recordings.", float64(r.Gaps))
 }
 
-// scrapeAgent returns all of the agent's metrics. It reports the host as ready while grants can start on it.
+// scrapeAgent returns all of the agent's metrics. The result's Ready field is true unless the host has stopped
+// accepting grants.
 func scrapeAgent(a *agent.Agent, reports report.Stats, recordings sealing.Stats, state hoststate.State) link.Metrics {
 	s := new(samples)
 	now := a.Snapshot()

@@ -24,13 +24,15 @@ const accountOrderFile = runDir + "/make-account.json"
 // makeAccountLimit is the timeout of one make-account run, including its lookups in a directory service.
 const makeAccountLimit = time.Minute
 
-// ownAccounts lets the agent look up and create users' own accounts. The agent creates only one at a time.
+// ownAccounts lets the agent look up and create users' personal Unix accounts. The agent never creates two accounts
+// concurrently.
 type ownAccounts struct{ accounts.Files }
 
-// notedDisk limits how long Note waits for the state directory, so that a hung disk does not block account checks.
+// notedDisk puts a timeout on the disk access in ownAccounts.Note, so that a hung disk does not block account checks.
 var notedDisk storage.Waiter
 
-// Note calls accounts.Files.Note, but gives up quickly if the disk hangs.
+// Note writes a marker file to say that a local account belongs to an SSO user (see accounts.Files.Note). It gives up
+// quickly if the disk hangs.
 func (o ownAccounts) Note(account statement.Account) (isNew bool, err error) {
 	return storage.Wait(&notedDisk, func() (bool, error) { return o.Files.Note(account) })
 }
@@ -75,6 +77,7 @@ func makeAccount(ctx context.Context) error {
 	if enforce.Enforcing() {
 		return enforce.RemoveKeysOfMade(order.Account)
 	}
-	// The host stopped enforcing while the account was being created, so expire the accounts that pim-ssh has created.
+	// The host stopped enforcing while the account was being created. Mark all accounts that pim-ssh has created as
+	// expired, so that the new account is disabled too.
 	return maker.Expire(ctx, system.Runner{}.Run)
 }

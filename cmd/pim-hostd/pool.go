@@ -28,8 +28,8 @@ const (
 	// enrolLock is the lock file that keeps `pim-hostd join` and `pim-hostd enrol --pool` from running at the same
 	// time.
 	enrolLock = runDir + "/pool.lock"
-	// poolBootFile is a marker file that disappears at reboot. It is created once the brokers accept this host's token,
-	// and shows that the identity provider has confirmed the machine's identity since it booted.
+	// poolBootFile is a marker file that shows that the identity provider has confirmed this machine's identity since
+	// the last boot. The file is created once the brokers accept the host's token, and disappears at reboot.
 	poolBootFile = runDir + "/pool-enrolled"
 	// poolEnforcedFile is a marker file that shows that the host's initial mode has been set, by `enrol --pool` or by
 	// `join`. Later runs of `enrol --pool` then leave the mode alone, so that they do not turn enforcement back on

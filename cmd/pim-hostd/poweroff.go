@@ -11,10 +11,12 @@ import (
 	"pim-ssh/pam/uplink/follow"
 )
 
-// powerOffLimit leaves the agent time to save its state before systemd kills it, five seconds after SIGTERM.
+// powerOffLimit is the timeout for sending the last reports at shutdown. It is short because the agent still has to
+// save its state, and systemd kills the agent five seconds after SIGTERM.
 const powerOffLimit = 2 * time.Second
 
-// sendLastReports tells the brokers that the host has stopped enforcing, or that a pool's host will report nothing more.
+// sendLastReports runs when the agent stops. It tells the brokers if the host has stopped enforcing. If the host is in
+// a pool and is powering off, it also tells them to expect no more reports.
 func sendLastReports(follower *follow.Follower, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), powerOffLimit)
 	defer cancel()
@@ -28,8 +30,8 @@ func sendLastReports(follower *follow.Follower, log *slog.Logger) {
 	}
 }
 
-// isPoweringOff reports whether the machine is powering off or halting. A reboot or a stop of the agent does not count,
-// because users can still log in afterwards.
+// isPoweringOff reports whether the machine is powering off or halting. It returns false if the machine is rebooting,
+// or if only the agent is stopping, because in those cases users can still log in afterwards.
 func isPoweringOff(ctx context.Context) bool {
 	jobs, err := system.Runner{}.Run(ctx, platform.Programs.Systemctl, "list-jobs", "--no-legend", "--full")
 	return err == nil && (bytes.Contains(jobs, []byte(" poweroff.target ")) || bytes.Contains(jobs, []byte(" halt.target ")))

@@ -23,13 +23,13 @@ import (
 	"pim-ssh/pam/report"
 )
 
-// scanLimit is the timeout of the systemd unit that scans the host for privileges, and scanProperties limits that
-// unit's CPU, disk and memory use. The scan needs its own unit because the agent's cannot read home directories or
-// /tmp.
+// scanLimit is the timeout of the systemd unit that scans the host for privileges. The scan needs a separate unit,
+// because the agent's sandbox hides home directories and /tmp.
 const scanLimit = scanTime + 10*time.Second
 
 const scanTime = 2 * time.Minute
 
+// scanProperties limits the CPU, disk and memory use of the unit that scans the host for privileges.
 var scanProperties = []string{"--nice=10", "--property=CPUWeight=20", "--property=IOSchedulingClass=idle",
 	"--property=MemoryMax=512M", "--property=OOMScoreAdjust=900",
 	"--property=NoNewPrivileges=yes"}
@@ -53,8 +53,8 @@ const ownWritesFile = agentDirPath + "/own-writes.json"
 // printScan is `pim-hostd surface`. It prints a snapshot of the host's privileges, which the agent compares with
 // earlier snapshots.
 //
-// It waits for any running `pim-hostd enforce`, both before and after the scan. That way, ownWritesFile lists every
-// change by enforce that the scan may have seen.
+// The scan may see changes that `pim-hostd enforce` made, which that command lists in ownWritesFile. To make sure that
+// the list is complete, printScan waits for any running enforce command, both before and after the scan.
 func printScan(ctx context.Context) error {
 	began := time.Now()
 	if err := withLock(ctx, func(context.Context) error { return nil }); err != nil {
@@ -68,7 +68,8 @@ func printScan(ctx context.Context) error {
 	inTime, cancel := context.WithDeadline(ctx, began.Add(scanTime))
 	defer cancel()
 	previous := report.LastSnapshot(agentDirPath)
-	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous) // the error is already in found.Failed
+	// Ignore any error in reading the package database, because scan has already put the same error in found.Failed.
+	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous)
 	found.Began = began
 	found.ServiceLines = thisMachine().ServiceLines()
 
@@ -84,10 +85,11 @@ func printScan(ctx context.Context) error {
 	return json.MarshalWrite(stdout, found, json.Deterministic(true))
 }
 
-// policyFiles returns the expected contents of the files that `pim-hostd enforce` writes, by path. On error it returns
-// nil. Changes to those files are then not recognised as our own, and are reported as left behind by a grant.
+// policyFiles returns the expected contents of the files that `pim-hostd enforce` writes, by path. They are used to
+// recognise pim-hostd's own changes. On error it returns nil, and those changes are then reported as if a user had made
+// them under a grant.
 func policyFiles(ctx context.Context) map[string]string {
-	config, _ := currentConfig(configFile, lastConfig) // scan reports the error
+	config, _ := currentConfig(configFile, lastConfig) // Ignore any error in host.yaml, because the scan function reports it.
 	here, err := planHere(config)
 	if err != nil {
 		return nil

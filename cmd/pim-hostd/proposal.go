@@ -82,11 +82,11 @@ func yamlList(key string, items []string) string {
 	return key + ":\n  " + strings.Join(slices.Compact(slices.Sorted(slices.Values(items))), "\n  ") + "\n"
 }
 
-// addSudoRuns adds the recent sudo commands to the proposal. A user's commands are listed as needing a grant. For a
-// service account, it suggests a keep_sudoers exemption, which keeps the account's existing sudo rules.
+// addSudoRuns adds the recent sudo commands to the proposal. It lists a human user's commands as needing a grant. For a
+// service account, it suggests a keep_sudoers exemption, which keeps all of the account's existing sudo rules.
 //
-// Exempting only the logged commands could break the service, because the log does not show whether it uses sudo -E, or
-// which arguments it will use in future.
+// A narrower exemption, for just the logged commands, could break the program that uses the account. The log does not
+// show whether that program needs sudo -E, or which arguments it will pass in future.
 func (p *proposal) addSudoRuns() {
 	runs := map[statement.Account]int{}
 	shown := map[statement.Account]int{}
@@ -113,8 +113,8 @@ func (p *proposal) addSudoRuns() {
 // maxShownPerUser limits the sudo commands listed for each user, so that one busy user does not hide the others.
 const maxShownPerUser = 5
 
-// addUnusedRules proposes a commented-out exemption for each service account with a sudo rule that it has not used
-// recently, such as one for a failover.
+// addUnusedRules finds service accounts that have a sudo rule but have not run sudo recently. It suggests a
+// commented-out exemption for each, because the rule may be needed only rarely, for example during a failover.
 func (p *proposal) addUnusedRules() {
 	isKnown := map[statement.Account]bool{}
 	for r := range p.sudo {
@@ -214,8 +214,8 @@ func (p *proposal) addKey(l login) error {
 	return nil
 }
 
-// acceptIfGiven handles an exempt account that a role also gives access to. Users with that role could use the
-// exemption too, so host.yaml must explicitly accept that risk. acceptIfGiven suggests the "accept" item that does so.
+// acceptIfGiven suggests an item for the "accept" list in host.yaml, if a role lets users log in to this exempt
+// account. Those users could use the account's exemption too, and the admin must explicitly accept that risk.
 func (p *proposal) acceptIfGiven(account statement.Account) {
 	if slices.Contains(p.plan.GrantOnly, account) {
 		p.accept(configfiles.ReachableExemption(account))
@@ -228,15 +228,15 @@ func (p *proposal) accept(f finding.Finding) {
 	}
 }
 
-// isService reports whether an account looks like a service account. It does unless there are signs that users log in
-// to it, as they do to a cloud image's default account.
+// isService guesses whether an account is a service account. It returns true unless there are signs that humans log in
+// to the account. A cloud image's default account, for example, is used by humans.
 func (p *proposal) isService(account statement.Account) bool {
 	_, invalid := statement.ParseAccount(string(account))
 	if invalid != nil || slices.Contains(p.plan.People, account) || slices.Contains(p.plan.SudoFrom, account) {
 		return false
 	}
-	// Treat root, and accounts that a role gives access to, such as postgres, as service accounts. The exception is a
-	// role's account that may run ALL commands with sudo, because such a rule is meant for humans.
+	// Treat root as a service account. Do the same for an account that a role gives access to, such as postgres, unless
+	// its sudo rules allow ALL commands. Such a rule suggests that the account is meant for humans.
 	if account == "root" || (slices.Contains(p.plan.GrantOnly, account) && !slices.Contains(p.commandsOf(account), "ALL")) {
 		return true
 	}

@@ -18,15 +18,15 @@ import (
 // sshdCursor is the position in the journal up to which refused logins were read. It is lost when the machine stops.
 const sshdCursor = runDir + "/sshd.cursor"
 
-// maxReads is how many times the journal is read before an unfinished login counts as failed. Five reads take 150 s,
-// which is longer than the 120 s that sshd allows for authentication.
+// maxReads is a timeout for an unfinished login, counted in reads of the journal. After that many reads, the login
+// counts as failed. Five reads span 150 s, which is longer than the 120 s that sshd allows for authentication.
 const maxReads = 5
 
 // refusedLogins finds failed logins to the breakglass account in sshd's journal. The zero value is ready to use.
 type refusedLogins struct {
 	connections map[string]*connection
-	// readAll holds the journal's headers from before the last complete read. While they are unchanged, there is
-	// nothing new to read.
+	// readAll holds the headers of the journal files (see journalHeads), as they were just before the journal was last
+	// read to its end. If the headers are still the same, nothing new has been logged.
 	readAll string
 }
 
@@ -36,10 +36,11 @@ type connection struct {
 	reads int
 }
 
-// maxLines limits the lines of one read. The next read continues after them.
+// maxLines is the maximum number of journal lines to read at once. The next read continues where this one stopped.
 const maxLines = 20000
 
-// read returns the refused logins since the last call, even if the agent did not run meanwhile.
+// read returns the break-glass logins that sshd has refused since the last call. Its position in the journal is saved
+// in a file, so it also finds logins that were refused while the agent was not running.
 func (r *refusedLogins) read(ctx context.Context) ([]string, error) {
 	heads := journalHeads("/run/log/journal", "/var/log/journal")
 	if heads != "" && heads == r.readAll {
@@ -86,10 +87,12 @@ var (
 		`(?:authenticating|invalid) user breakglass (\S+ port \d+)(?:: Too many authentication failures)?(?: \[preauth\])?$`)
 )
 
-// parse returns a message for each break-glass connection that closed without logging in, with the keys that it tried.
+// parse finds failed break-glass logins in sshd's log lines. It returns a message for each, which lists the keys that
+// were tried.
 //
-// When a connection times out, sshd's log line does not identify it by account and port. So parse also reports any
-// connection that still seems open after maxReads calls.
+// A login has failed if its connection closed during authentication. sshd's log line for a timeout lacks the account
+// and port, so it cannot be matched to a connection. parse therefore also reports any connection that still seems open
+// after maxReads calls.
 func (r *refusedLogins) parse(journal string) []string {
 	if r.connections == nil {
 		r.connections = map[string]*connection{}
@@ -123,7 +126,8 @@ func (r *refusedLogins) parse(journal string) []string {
 	return all
 }
 
-// try records a key that a connection offered. If the key completed the login, try forgets the connection.
+// try notes that a client offered a key to sshd. how is sshd's result: "Failed", "Partial" or "Accepted". After
+// "Accepted", the login has succeeded, so the connection is no longer tracked.
 func (r *refusedLogins) try(how, from, key string) {
 	if how == "Accepted" {
 		delete(r.connections, from)

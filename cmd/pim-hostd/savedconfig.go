@@ -31,16 +31,16 @@ func currentConfig(path, last string) (c config, why error) {
 	}
 	c, err := readSavedConfig(last)
 	if errors.Is(err, fs.ErrNotExist) {
-		// There is no saved copy after an upgrade from release 0.1.0. That release may have accepted this host.yaml, so
-		// parse the file again with the more lenient rules.
+		// Release 0.1.0 did not save a copy of host.yaml, so there is none just after an upgrade. That release may have
+		// accepted the file that was just rejected, so parse host.yaml itself with the lenient rules for saved copies.
 		c, _ = readSavedConfig(path)
 	}
 	return c, why
 }
 
-// readSavedConfig reads the saved copy of host.yaml leniently. An earlier release may have saved a file that this one
-// refuses, such as one with a second YAML document. The copy must keep its meaning, or an upgrade would remove the
-// host's exemptions and its route to the brokers.
+// readSavedConfig reads the last valid copy of host.yaml, with more lenient rules than readConfig. The copy may come
+// from an earlier release that accepted more, such as a second YAML document in the file. If the copy were rejected or
+// read differently, an upgrade would remove the host's exemptions and its settings for reaching the brokers.
 func readSavedConfig(last string) (config, error) {
 	data, err := bounded.ReadFile(last)
 	if err != nil {
@@ -105,8 +105,8 @@ func (e *exemptions) keysNow() []policy.ExemptKey {
 	return e.keys
 }
 
-// accepts reports whether host.yaml accepts a finding. It uses the version of the file that e.now or e.keysNow last
-// read.
+// accepts reports whether a finding is in the "accept" list of host.yaml. It does not check whether the file has
+// changed; only the now and keysNow methods reload it.
 func (e *exemptions) accepts(f finding.Finding) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -122,8 +122,8 @@ func (e *exemptions) read() {
 	if why != nil {
 		e.log.Error("cannot read host.yaml; its last valid version stays in effect", "error", why)
 		if !first {
-			// Keep the exemptions that are in memory. Reading the saved copy of host.yaml could block on a hung disk,
-			// and a login may be waiting.
+			// Keep the exemptions that are in memory, instead of loading the last valid copy of host.yaml. That read
+			// could block on a hung disk, and hold up a login that is waiting for this call.
 			return
 		}
 		c, _ = currentConfig(e.path, e.last)

@@ -10,8 +10,9 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// prepareSudoLog creates sudo's log, so that sudo needs neither a free inode nor SELinux's permission to do so. It also
-// moves in any log lines that an earlier release left in the state directory.
+// prepareSudoLog creates sudo's log file in advance. sudo might be unable to create the file itself, if no inode is
+// free or SELinux forbids it. Any log lines that an earlier release left in the state directory are moved into the
+// file.
 func prepareSudoLog(path string, agentDir *storage.AgentDir) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {

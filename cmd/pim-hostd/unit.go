@@ -27,8 +27,8 @@ const accountUnit = "pim-hostd-account"
 func runInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) (out []byte, err error) {
 	use := runSpace.UseSpare
-	// The agent reserves space in /run in case it fills up. Creating an account has priority for that space, because a
-	// grant is waiting for the account.
+	// The agent keeps some space in /run in reserve, in case that file system fills up. The unit that creates accounts
+	// gets priority for the reserve, because a grant is waiting for the new account.
 	if unit == accountUnit {
 		use = runSpace.Use
 	}
@@ -45,7 +45,8 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	defer cancel()
 	args := []string{"--unit=" + unit, "--quiet", "--collect", "--service-type=oneshot",
 		"--property=TimeoutStartSec=" + limit.String(), "--property=TimeoutStopSec=1s"}
-	// Like the agent, the unit has no network, unless it may run an sshd that needs DNS to parse its configuration.
+	// Deny the unit network access, as for the agent itself. The exception is a unit that may run sshd, on a host where
+	// sshd needs DNS to parse its configuration.
 	if unit == inputsUnit || !slices.ContainsFunc(sshd.Find(ctx, platform).Servers, sshd.Server.NeedsResolver) {
 		args = append(args, "--property=RestrictAddressFamilies=AF_UNIX AF_NETLINK", "--property=IPAddressDeny=any")
 	}
@@ -53,11 +54,14 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	files := map[string]string{"StandardOutput": runDir + "/" + unit + ".out",
 		"StandardError": runDir + "/" + unit + ".err"}
 	for stream, file := range files {
-		if err := os.WriteFile(file, nil, 0o600); err != nil { // Create the file first with mode 0600, which systemd then keeps.
+		// Create the output file before systemd opens it, so that it has mode 0600. systemd keeps an existing file's
+		// mode.
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
 			return nil, err
 		}
 		defer os.Remove(file)
-		args = append(args, "--property="+stream+"=append:"+file) // the "truncate:" mode would need systemd 248
+		// Have systemd open the file with "append:", because "truncate:" requires systemd 248 or later.
+		args = append(args, "--property="+stream+"=append:"+file)
 	}
 
 	complaint, failed := system.Runner{Stderr: true}.Run(ctx, platform.Programs.SystemdRun,
@@ -73,11 +77,11 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	return out, nil
 }
 
-// runScanInUnit is like runInUnit, for a read-only program that is safe to stop and repeat. If a previous agent process
-// left a unit with this name running, it stops that unit first.
+// runScanInUnit is like runInUnit, for a read-only program that is safe to stop and repeat. It first stops any unit of
+// the same name that a previous agent process left running.
 //
-// It runs the program again if systemd re-executed itself meanwhile, as during a libc upgrade. That breaks the
-// program's connections to systemd, which it would wrongly report as problems with the host.
+// If systemd re-executes itself during the run, as after a libc upgrade, the run is repeated. The first result cannot
+// be trusted: the program lost its connections to systemd, and would report that as a problem with the host.
 func runScanInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) ([]byte, error) {
 	const mostTries = 5
@@ -115,5 +119,6 @@ func awaitSystemd(ctx context.Context) {
 	}
 }
 
-// urgent gives a unit priority over everything that runs under grants.
+// urgent holds the systemd-run options that give a unit more CPU priority than any process that users start under a
+// grant.
 var urgent = []string{"--property=Nice=-5", "--property=CPUWeight=10000"}

@@ -94,9 +94,9 @@ func clockOf(id int32) func() time.Duration {
 	}
 }
 
-// The agent starts reservedThreads threads at startup, because the machine may run out of process IDs later. Up to
-// maxProcessors of them run Go code. The rest are for system calls that block, for example on a hung disk or name
-// service.
+// The agent creates reservedThreads OS threads at startup. Each thread needs a process ID, and the machine may run out
+// of those later. Up to maxProcessors threads run Go code at once. The others are for system calls that block, for
+// example on a hung disk or name service.
 const (
 	maxProcessors   = 4
 	reservedThreads = 40
@@ -105,8 +105,8 @@ const (
 // run assembles the agent and runs it until SIGTERM or SIGINT. Stopping the agent does not end users' sessions, because
 // they run in other systemd units.
 //
-// Access decisions are made in packages ledger and agent. run creates the other components, and passes them to those
-// two as small interfaces.
+// This function only connects the components. Packages ledger and agent make the access decisions, and use the other
+// components through small interfaces.
 func run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
@@ -146,7 +146,9 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
-	runSpace = reserve.NewHeadroom(runDir) // Reserve space only after ledger.Open, whose lock ensures that no second agent is running.
+	// Reserve emergency space in /run. This must come after ledger.Open, which takes the lock that keeps a second agent
+	// from running.
+	runSpace = reserve.NewHeadroom(runDir)
 	name.Store(string(l.Host().Name))
 
 	if err := prepareSudoLog(tools.Log, m.agentDir); err != nil {

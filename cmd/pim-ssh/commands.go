@@ -80,8 +80,8 @@ func commandsFor(env *cli.Env, args []string) *cobra.Command {
 	for _, hook := range sshHooks(env) {
 		if len(args) > 0 && args[0] == hook.Name() {
 			root := rootCommand(env)
-			// Ignore PIM_SSH_PROFILE here. ssh runs one hook for each profile, and a hook without --profile must always
-			// use the default profile.
+			// Ignore the PIM_SSH_PROFILE variable here. Each profile has its own hook in ssh's configuration, and the
+			// hook without a --profile flag belongs to the default profile.
 			if env.Profile != "" {
 				env.Profile = cli.DefaultProfile
 			}
@@ -114,7 +114,8 @@ func commands(env *cli.Env) *cobra.Command {
 		breakglass.Command(env))
 	root.AddCommand(firstrun.Command(env), doctor.Command(env))
 
-	// Earlier releases had these subcommands at the top level, so they still work there too.
+	// Add each subcommand to its parent, and also as a hidden top-level command. For example, `pim-ssh account whoami`
+	// was `pim-ssh whoami` in earlier releases, and both must work.
 	for noun, members := range map[*cobra.Command][]constructor{
 		accountCommand(): {login.JoinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, mobile.PasskeyCommand},
 		accessCommand(env): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,

@@ -9,12 +9,13 @@ import (
 	"pim-ssh/cmd/internal/exporter"
 )
 
-// scrapeLimits emits the used fraction of each of this broker's limits, and how much work it has shed.
+// scrapeLimits emits how close this broker is to each of its limits, such as the number of connections. It also emits
+// how much work the broker has turned away under overload.
 func (b *Broker) scrapeLimits(s exporter.Scrape) {
 	used := b.Server.LimitsUsed()
 	used["connections"] = b.Listener.Used()
 	used["journal"] = b.JournalUsed()
-	// The error is ignored, because a failed node is about to stop.
+	// Ignore the error. The read fails only if the raft node has failed, and then the broker is about to stop.
 	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { maps.Copy(used, state.LimitsUsed(b.Now())) })
 	b.History.WithDetector(func(d *alert.Detector) { used["open_alerts"] = float64(d.Open()) / alert.MaxAlerts })
 	b.scrapeRecordings(s, used)
@@ -27,7 +28,8 @@ func (b *Broker) scrapeLimits(s exporter.Scrape) {
 	}
 }
 
-// scrapeRecordings sets used["recordings"] and, if the policy has ever enabled recordings, emits their metrics.
+// scrapeRecordings emits the metrics about session recordings, if the policy has ever enabled recording. It also sets
+// used["recordings"] to how full the recording store is, from 0 to 1.
 func (b *Broker) scrapeRecordings(s exporter.Scrape, used map[string]float64) {
 	used["recordings"] = 0
 	if b.Node.Chain().KeepRecordings() == 0 {

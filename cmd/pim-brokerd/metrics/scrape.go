@@ -40,7 +40,7 @@ type Broker struct {
 	Events     Events
 	Decisions  TimedCluster
 
-	causes exporter.LabelValues // limits the distinct label values for why hosts refuse grants
+	causes exporter.LabelValues // caps the number of distinct values in the metric label that says why a host refuses grants
 }
 
 // Exporter returns the server of the broker's metrics and health checks.
@@ -84,7 +84,8 @@ func (b *Broker) scrapeState(s exporter.Scrape) {
 	var events uint64
 	var reviews int
 	now := b.Now()
-	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { // The error is ignored, because a failed node is about to stop.
+	// Ignore the error. The read fails only if the raft node has failed, and then the broker is about to stop.
+	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) {
 		doc = state.Chain().Current()
 		events = state.Index()
 		hosts = state.HostList()

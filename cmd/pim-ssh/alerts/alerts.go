@@ -96,7 +96,8 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 	return nil
 }
 
-// maxRows leaves room on a screen of 24 rows for the hints and for warnings about hosts.
+// maxRows is the maximum number of alerts in the table. It is chosen so that the table, the hints and the warnings
+// about hosts fit on a screen of 24 rows.
 const maxRows = 15
 
 // printMostUrgent prints one row for each of the most severe alerts, the newest first.
@@ -128,8 +129,9 @@ func (c connection) printInFull(alerts []alert.Alert) {
 	}
 }
 
-// NextStep returns the command to run to investigate an alert. For an old alert it sends auditors to the audit log,
-// because brokers show a request only until an hour after it ends.
+// NextStep returns the command to run to investigate an alert. `pim-ssh show` finds a request only until an hour after
+// it ends. So if the alert is older than an hour and the user is an auditor, NextStep suggests `pim-ssh audit show`
+// instead.
 func NextStep(c *cli.Connection, a alert.Alert) string {
 	if c.Policy().Auditor(c.Person()) && c.Clock().Sub(a.At).Std() > time.Hour {
 		return strings.Replace(a.Next, "pim-ssh show ", "pim-ssh audit show ", 1)
@@ -172,7 +174,7 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 }
 
 // Acknowledge signs and submits an acknowledgement of the alerts, and returns the IDs that the brokers accepted. Alerts
-// that involve the current user are acknowledged in a separate message, marked with Acknowledgement.Own.
+// about the current user go into a separate message, because closing them requires the message's Own field to be set.
 func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, why string) (done []statement.AlertID, _ error) {
 	for _, own := range []bool{false, true} {
 		var ids []statement.AlertID

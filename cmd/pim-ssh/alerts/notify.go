@@ -129,15 +129,17 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 		return cli.Invalid("fix notify or feed in broker.yaml and restart the brokers, then run: pim-ssh alerts notify test",
 			"%d of %d destinations did not receive the test message", failed, len(before))
 	}
-	// Only warn if the brokers' destinations differ, because brokers at different sites may use different relays.
+	// If the brokers are configured with different destinations, warn but do not fail. Brokers at different sites may
+	// use different relays on purpose.
 	if err := c.brokers.CheckDestinations(ctx); err != nil {
 		c.Term.Warn("warning: %v", err)
 	}
 	return nil
 }
 
-// awaitDelivery polls until the event at index reaches the named destination, a new delivery attempt fails, or the
-// deadline passes. The failures argument is the destination's failure count before the test.
+// awaitDelivery waits for the test message, which is the audit log event at index, to reach the named destination. It
+// gives up when a delivery attempt fails, or at the time end. failures is the destination's failure count before the
+// test, so that earlier failures are ignored.
 func (c connection) awaitDelivery(ctx context.Context, name string, index, failures uint64,
 	end time.Time) (testResult, error) {
 	for ; time.Now().Before(end); time.Sleep(200 * time.Millisecond) {

@@ -137,8 +137,8 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		r.Term.Info("period %d: wrote and checked events %d to %d, up to %s", p.Number, p.First, p.Size-1, r.Instant(p.Until))
 	}
 
-	// Check that the archive now has every event that brokers have deleted. If some were missing, closeGap chose a
-	// broker to copy them from, but the loop above may not have copied them all.
+	// Check that the archive now has every event that any broker has deleted. If the archive lacked some at the start,
+	// the loop above was copying them from another broker (see closeGap), but may have stopped too early.
 	if err := r.archive.CheckHas(r.result.Dropped); err != nil {
 		return err
 	}
@@ -151,8 +151,8 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 	return r.print(drop)
 }
 
-// open opens the archive and the brokers' audit logs. It reads the archive first, so that the archive cannot be newer
-// than the brokers' checkpoints.
+// open opens the archive, and then the brokers' audit logs. In the opposite order, the archive could grow in between,
+// and contain events that are newer than the logs as they were opened.
 func (r *archiveRun) open(ctx context.Context) (err error) {
 	if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 		return err
@@ -166,8 +166,8 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 	}
 
 	r.result.Dropped = r.logs.Dropped()
-	// If the archive seems to lack events that brokers have deleted, open it again. Another run of this command may
-	// have just added them.
+	// If the archive seems to lack events that brokers have deleted, reload the archive. A concurrent run of this
+	// command may have archived those events since the archive was opened above.
 	if r.archive.CheckHas(r.result.Dropped) != nil {
 		if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 			return err
@@ -180,9 +180,9 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 	return r.closeGap(ctx)
 }
 
-// closeGap handles events that one broker has already deleted, but that are missing from the archive. It switches to
-// copying from the broker that has deleted the fewest events. If even that broker lacks some, closeGap fails, unless
-// --declare-lost was given.
+// closeGap tries to recover events that are missing from the archive, although a broker has already deleted its copy.
+// Another broker may still have them, so closeGap makes this run copy from the broker that has deleted the fewest
+// events. If that broker lacks some too, closeGap fails unless --declare-lost was given.
 func (r *archiveRun) closeGap(ctx context.Context) error {
 	if r.archive.CheckHas(r.result.Dropped) == nil {
 		return nil
@@ -205,11 +205,11 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 	return r.logs.AppendLost(ctx, r.archive, r.auditLog)
 }
 
-// drop signs a message that lets brokers delete their copies of archived events. The message covers every archived
-// period that ended by r.latest.
+// drop signs a message that lets brokers delete their copies of archived events. The archive is divided into periods,
+// and the message covers all periods that ended at or before r.latest.
 //
-// drop first verifies the archive's copy of the events that will be deleted. For events that brokers deleted earlier,
-// it checks only that the archive's files exist.
+// Before signing, drop fully verifies the archived events that brokers are about to delete. For older events, which
+// brokers have already deleted, it checks only that the archive's files exist.
 func (r *archiveRun) drop(ctx context.Context) error {
 	periods := slices.DeleteFunc(r.archive.Periods(), func(p archive.Period) bool {
 		return p.Until > r.latest || p.Size > r.auditLog.Signed.Size
@@ -237,8 +237,8 @@ func (r *archiveRun) drop(ctx context.Context) error {
 	return err
 }
 
-// isFiled reports whether the brokers have already received permission to delete the events of period p, so that it
-// need not be signed again.
+// isFiled reports whether the brokers already have the signed message that lets them delete the events of period p. If
+// so, the user does not have to sign it again.
 func (r *archiveRun) isFiled(ctx context.Context, p archive.Period) (bool, error) {
 	shown, err := cli.Read(ctx, r.Connection, (*api.Client).Archived)
 	if err != nil || shown.Newest == nil {
@@ -287,7 +287,9 @@ func (r *archiveRun) print(drop bool) error {
 
 	if r.result.Added == 0 {
 		none := "no events are old enough to archive"
-		if newest.Size > 0 { // Say "no more" if earlier runs archived events. This run may have just told the brokers to delete those.
+		// If the archive already has events, say "no more events". Plain "no events" would be confusing, because this
+		// run may have just let the brokers delete archived events.
+		if newest.Size > 0 {
 			none = "no more events are old enough to archive"
 		}
 		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.Instant(r.latest+1))

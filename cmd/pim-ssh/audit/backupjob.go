@@ -9,12 +9,13 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// archiveInterval is how often the backup job adds to the archive. Each period stores a snapshot of the brokers' state,
-// so daily periods would waste space.
+// archiveInterval is how often the backup job adds events to the archive. Each addition also stores a snapshot of the
+// brokers' state, so adding events every day would waste space.
 const archiveInterval = 30 * statement.Day
 
-// VerifyAndArchive is what the backup job does after the backup. It verifies the events on every broker, copies old
-// ones to the archive if there is one, and checks that no file of the archive is missing. It signs nothing.
+// VerifyAndArchive verifies the audit log on every broker. If the policy has an archive, it then copies old events
+// there, and checks that none of the archive's files is missing. It signs nothing. The backup job calls it after
+// writing the backup.
 func VerifyAndArchive(ctx context.Context, c *cli.Connection) error {
 	logs, err := Connect(ctx, c)
 	if err != nil {
@@ -25,9 +26,9 @@ func VerifyAndArchive(ctx context.Context, c *cli.Connection) error {
 	return errors.Join(err, archiveOldEvents(ctx, c))
 }
 
-// archiveOldEvents copies old events to the archive, if the policy has one. The backup job calls it even if the audit
-// log failed verification, for example because of a host's report. That is safe, because archiving verifies the events
-// that it copies.
+// archiveOldEvents copies old events to the archive, if the policy has an archive. It verifies the events that it
+// copies. The backup job can therefore safely call it even if verifying the whole audit log failed, for example because
+// of something that a host reported.
 func archiveOldEvents(ctx context.Context, c *cli.Connection) error {
 	settings := c.Policy().Archive
 	if settings == nil {

@@ -36,8 +36,8 @@ signature and replay every decision.`,
 	return cli.Group(cmd)
 }
 
-// AddDirFlag adds --dir to cmd, whose RunE must already be set. The flag is also added to the commands that error hints
-// suggest, so that they read the same copy.
+// AddDirFlag adds --dir to cmd, whose RunE must already be set. If cmd fails with a hint that suggests another audit
+// command, the same --dir is added to that suggestion, so that it reads the same copy of the audit log.
 func AddDirFlag(cmd *cobra.Command, dir *string) {
 	cmd.Flags().StringVar(dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of contacting brokers")
 	carryIntoHints(cmd, "--dir", dir)
@@ -65,8 +65,8 @@ func carryIntoHints(cmd *cobra.Command, flag string, value *string) {
 // readsLog matches the commands that hints suggest for reading the audit log.
 var readsLog = text.LazyRegexp(`pim-ssh audit (verify|grants|list|show|archive)\b`)
 
-// WithFlag adds "flag value" to each pim-ssh audit command in an error's hint (see readsLog). It returns the hint
-// unchanged if value is empty, or if the hint already has that flag and value.
+// WithFlag adds a flag to the audit commands that an error's hint suggests. For example, "pim-ssh audit verify" becomes
+// "pim-ssh audit verify --dir copy". The hint is unchanged if value is empty, or if it already has that flag and value.
 func WithFlag(hint, flag, value string) string {
 	if value == "" || strings.Contains(hint, " "+flag+" "+value) {
 		return hint

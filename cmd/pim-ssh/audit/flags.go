@@ -89,8 +89,9 @@ func TellPeriod(env *cli.Env, q summary.Question) {
 	env.Term.Info("period: %s", period)
 }
 
-// tellCoverage prints the period that a list of events covers, since such a list has no verdict. It also warns about
-// gaps in the whole log, such as a restore from backup, whose event a filter may have hidden.
+// tellCoverage prints the period that a list of events covers, because such a list has no verdict that would say so. It
+// also warns about gaps in the audit log, such as one caused by a restore from backup. The user might otherwise miss a
+// gap, because their filter may hide the restore's own event.
 func tellCoverage(env *cli.Env, s *reader.Selection) {
 	TellPeriod(env, s.Covered())
 	gaps, err := s.LogGaps()
@@ -102,8 +103,8 @@ func tellCoverage(env *cli.Env, s *reader.Selection) {
 	}
 }
 
-// formatOfOut returns the output format that the --out file's extension implies, such as "csv" for grants.csv. If the
-// user set a format explicitly, or the extension is not in formats, it returns chosen.
+// formatOfOut returns the output format that the --out file's extension implies, such as "csv" for grants.csv. It falls
+// back to the format in the "chosen" argument if the user set a format flag, or if the extension is not one of formats.
 func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {
 	extension := strings.ToLower(strings.TrimPrefix(filepath.Ext(cmd.Flag("out").Value.String()), "."))
 	if slices.ContainsFunc([]string{"format", "json", "output"}, cmd.Flags().Changed) || !slices.Contains(formats, extension) {

@@ -118,7 +118,9 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 	}
 
 	slices.Sort(given)
-	if len(given) > 0 && !slices.Contains(given, account) { // otherwise a mistyped account would look as if nobody had access
+	// Warn if no grant has this account. Without a warning, a typo in the account name would suggest that nobody had
+	// access.
+	if len(given) > 0 && !slices.Contains(given, account) {
 		t.Warn("none of these grants gives access to %s; they give access to %s", account, summary.Some(slices.Compact(given), ", "))
 	}
 	return kept
@@ -133,7 +135,8 @@ func WriteGrantsCSV(to io.Writer, found []reader.Grant) error {
 	return csv.NewWriter(to).WriteAll(rows)
 }
 
-// AccountsOf returns the accounts for logins, and then those for sudo as sudo:ACCOUNT.
+// AccountsOf returns the accounts that a grant gives access to. Login accounts come first, followed by sudo's target
+// accounts in the form "sudo:ACCOUNT".
 func AccountsOf(a *summary.Access) []string {
 	as := cli.Strings(a.Accounts)
 	for _, account := range a.SudoAs {

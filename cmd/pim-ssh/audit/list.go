@@ -111,9 +111,10 @@ func (l *listing) add(e reader.Event, row summary.Event) error {
 	return nil
 }
 
-// flush prints the buffered rows, and marks with "!" those that failed verification. Some faults are found only after
-// the whole audit log has been read. The failed argument is the event index of such a fault, and all rows from there on
-// are marked too.
+// flush prints the buffered rows, and marks with "!" those that failed verification.
+//
+// Some faults are found only after the whole audit log has been read. The caller then sets "failed" to the index of the
+// faulty event, and flush marks all rows from that event onwards. Otherwise the caller passes reader.NoIndex.
 func (l *listing) flush(failed uint64) {
 	if len(l.waiting) == 0 {
 		return
@@ -126,7 +127,8 @@ func (l *listing) flush(failed uint64) {
 		}
 		table.Rows = append(table.Rows, row.cells)
 	}
-	if l.hasBegun && l.env.Term.Columns() == 0 { // a pipe gets the header only once
+	// Piped output has only one header. So in later batches, print the first row in place of the header.
+	if l.hasBegun && l.env.Term.Columns() == 0 {
 		for i, cell := range table.Rows[0] {
 			table.Header[i] = cell.Text
 		}
@@ -138,8 +140,10 @@ func (l *listing) flush(failed uint64) {
 	l.hasBegun = true
 }
 
-// printJSON prints an event as JSON, with reason codes replaced by text and with some extra fields from row. A batch of
-// host reports is one event with several rows. Its signed message is printed only once, when isFirst is set.
+// printJSON prints one row as JSON: the event e, plus some fields from row. Reason codes are replaced by their text.
+//
+// An event with a batch of host reports has one row per report. The batch's signed message is printed only in the first
+// row, for which isFirst is set.
 func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) error {
 	leaf, err := encodeForRow(e, row, isFirst)
 	if err != nil {
@@ -154,8 +158,8 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) err
 	}
 	more, err := json.Marshal(struct {
 		Happened statement.Time `json:"happened"`
-		// About is the user that the event concerns. The key "person" is taken: many events use it for the user who
-		// acted.
+		// About is the user that the event concerns. Its JSON key cannot be "person", because many events already use
+		// that key for the user who acted.
 		About      statement.Person   `json:"about,omitzero"`
 		Custodians []statement.Person `json:"custodians,omitempty"`
 		Passkey    string             `json:"passkey,omitzero"`
@@ -169,7 +173,7 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) err
 	return env.Term.JSON(struct {
 		Event  jsontext.Value  `json:",embed"`
 		SignIn *summary.SignIn `json:"sign_in,omitzero"`
-	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // splicing the two objects keeps the order of the stored event's fields
+	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // merge the two JSON objects as text, to keep the event's field order
 }
 
 func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error) {
@@ -182,9 +186,11 @@ func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error
 	}{e.Head(), row.Actor})
 }
 
-// whatOf returns the text of a row's WHAT column. It may end with notes in brackets, such as "[alice at 10:31 CET]".
-// They name the user that the event is about, unless that is the actor, and give the time of what a host reported. The
-// notes come last, because scripts rely on the position of the text before them.
+// whatOf returns the text of a row's WHAT column.
+//
+// The text may end with a note such as "[alice at 10:31 CET]". The name is the user that the event is about, unless
+// that user is the actor. The time appears only for a host's report, and says when the reported action happened. The
+// note comes last, because scripts rely on the position of the text before it.
 func whatOf(env *cli.Env, row summary.Event) string {
 	what := shownWhat(env, row.Kind, row.What) + row.ByPasskey()
 	notes := cli.NonEmpty(cli.List(row.About()))
@@ -209,8 +215,8 @@ func shownWhat(env *cli.Env, kind broker.EventKind, what string) string {
 	return what
 }
 
-// sessionOf returns a suffix for a report about a session: the session's name, which recordings refer to, and its
-// service, which distinguishes a login from a sudo run.
+// sessionOf returns a suffix such as " (s-3, sshd)" for a host's report about a session. The first part is the
+// session's name, which recordings refer to. The second is the PAM service, which tells a login from a sudo run.
 func sessionOf(r statement.Report) string {
 	names := slices.Concat(cli.NonEmpty(r.Session), cli.NonEmpty(r.Service))
 	switch r.What {

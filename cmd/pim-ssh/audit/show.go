@@ -53,7 +53,8 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 	return cmd
 }
 
-// readHistory returns a history with the verdict on both the audit log and the grant.
+// readHistory returns the audit log events of the request or session with the given ID. The result's Verdict covers the
+// verification of both the audit log and the grant.
 func readHistory(ctx context.Context, env *cli.Env, dir, id string) (reader.History, error) {
 	_, logs, err := openLogs(ctx, env, dir)
 	if err != nil {
@@ -61,7 +62,8 @@ func readHistory(ctx context.Context, env *cli.Env, dir, id string) (reader.Hist
 	}
 	history, err := logs.History(ctx, id)
 	if err != nil {
-		// Prefer the verification error, because a log that failed verification cannot prove that the ID is unknown.
+		// If the audit log failed verification, return that error rather than "not found". Such a log cannot prove that
+		// the ID does not exist.
 		return history, cmp.Or(history.Err, err)
 	}
 	history.Verdict, err = logs.VerdictOn(ctx, history)
@@ -79,11 +81,12 @@ func idOf(e reader.Event, row summary.Event) string {
 
 // historyJSON is what `audit show -o json` prints for one request, break-glass session or console session.
 type historyJSON struct {
-	ID      string          `json:"id"`
-	Sound   bool            `json:"sound"` // whether the audit log verified, starting at From
+	ID string `json:"id"`
+	// Sound is true if the audit log passed verification, from the event index in the From field onwards.
+	Sound   bool            `json:"sound"`
 	Events  []eventJSON     `json:"events"`
 	Verdict verdict.Verdict `json:"verdict"`       // covers both the audit log and the grant
-	From    uint64          `json:"from,omitzero"` // the events before this one were not verified
+	From    uint64          `json:"from,omitzero"` // index of the first audit log event that was verified
 }
 
 type eventJSON struct {
@@ -94,7 +97,7 @@ type eventJSON struct {
 	What    string           `json:"what"`
 	Why     string           `json:"why"` // the reason, as the user wrote it
 	Holds   bool             `json:"holds"`
-	Verdict string           `json:"verdict"` // the result of checking the event's signatures, in words
+	Verdict string           `json:"verdict"` // a message that says whether the event's signatures are valid
 	SignIn  *summary.SignIn  `json:"sign_in,omitzero"`
 
 	Happened statement.Time   `json:"happened"`

@@ -31,7 +31,7 @@ type verdictLine struct {
 // list as a row.
 type withVerdict bool
 
-// allReasons says how to see every reason for the verdict on a list.
+// allReasons is the hint that list commands print when they show only some of the problems that verification found.
 const allReasons = "--json --with-verdict lists them all"
 
 func (w *withVerdict) add(cmd *cobra.Command) {
@@ -53,7 +53,8 @@ func (w withVerdict) print(env *cli.Env, v verdict.Verdict) error {
 	return env.Term.JSON(verdictLine{"verdict", v})
 }
 
-// StillOpen is displayed instead of "incomplete" if nothing is missing so far. It never appears in JSON or CSV.
+// StillOpen is displayed instead of "incomplete" if nothing is missing, but a grant or session has not ended yet. It
+// never appears in JSON or CSV.
 const StillOpen verdict.State = "verified so far"
 
 // ShownState returns the state to display for a verdict.
@@ -65,7 +66,8 @@ func ShownState(v verdict.Verdict) verdict.State {
 	return StillOpen
 }
 
-// Headline is VerdictWord for a whole answer, such as "verified up to 10:31; 3 grants are still open".
+// Headline summarises a verdict in one line. That is usually a single word, as in VerdictWord. If some access has not
+// ended yet, it is a sentence such as "verified up to 10:31; 3 grants are still open".
 func Headline(v verdict.Verdict, formatTime func(statement.Time) string) term.Cell {
 	state := ShownState(v)
 	if state != StillOpen {
@@ -130,7 +132,8 @@ type PageVerdict struct {
 	Omitted  int
 }
 
-// NewPageVerdict returns the verdict on a selection, with at most maxReasons reasons.
+// NewPageVerdict prepares v, the result of verifying the events that s selects, for display on a web page. It lists at
+// most maxReasons problems, and counts the rest.
 func NewPageVerdict(s *reader.Selection, v verdict.Verdict, maxReasons int) PageVerdict {
 	lines := ReasonLines(v)
 	shown := min(len(lines), maxReasons)
@@ -138,8 +141,11 @@ func NewPageVerdict(s *reader.Selection, v verdict.Verdict, maxReasons int) Page
 	return PageVerdict{ShownState(v), headline.Text, DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
 }
 
-// TellVerdict prints a verdict and its reasons to standard error, so that they stay out of a table or a file. The
-// argument "what" names the thing that was verified, and "all" tells the user how to see any omitted reasons.
+// TellVerdict prints a verdict and its reasons. It uses standard error, so that they do not end up in a table or a
+// file.
+//
+// The "what" argument names the thing that was verified, such as "the whole audit log". The "all" argument is a hint on
+// how to see all reasons, for when there are too many to print.
 func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 	if v.State == verdict.Verified {
 		env.Term.Info("%s: %s", VerdictWord(v.State), what)
@@ -147,16 +153,19 @@ func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 	}
 	format := "%s: %s"
 	if ShownState(v) == StillOpen {
-		format = "%[2]s: %[1]s" // put the subject first, because this headline is a whole sentence
+		// This headline is a whole sentence, so print it last, as in "the whole audit log: verified up to 10:31".
+		format = "%[2]s: %[1]s"
 	}
 	env.Term.Warn(format, Headline(v, env.Instant), what)
 	env.Term.WarnSome(ReasonLines(v), all)
 }
 
-// PrintVerdict prints a verdict in a command's JSON format, for when the command has no other result to print.
+// PrintVerdict is a callback that prints just a verdict, in a particular command's JSON format. It is used when
+// verification fails and the command has no other result.
 type PrintVerdict func(verdict.Verdict) error
 
-// IfJSON returns a PrintVerdict that prints an object if the user asked for JSON.
+// IfJSON returns a PrintVerdict that converts the verdict with the "object" function, and prints the result as JSON. It
+// prints nothing unless the user asked for JSON output.
 func IfJSON(env *cli.Env, object func(verdict.Verdict) any) PrintVerdict {
 	return func(v verdict.Verdict) error {
 		if !env.JSON() {
@@ -166,8 +175,10 @@ func IfJSON(env *cli.Env, object func(verdict.Verdict) any) PrintVerdict {
 	}
 }
 
-// TellFailure prints the verdict if a command stopped because the audit log failed verification, and returns the error,
-// which has the details. Any other error, such as an unreachable broker, has no verdict. asJSON may be nil.
+// TellFailure prints a failed verdict if err means that the audit log did not pass verification. It also passes the
+// verdict to asJSON, unless that is nil. For other errors, such as an unreachable broker, it prints nothing.
+//
+// It always returns err, which has the details.
 func TellFailure(env *cli.Env, err error, asJSON PrintVerdict) error {
 	v, isFailure := reader.FailureOf(err)
 	if !isFailure {
@@ -191,7 +202,8 @@ func VerdictError(v verdict.Verdict, requireComplete bool) error {
 	return cli.Invalid("pim-ssh audit verify", "the result failed verification")
 }
 
-// DescribeBasis says which brokers an answer relies on.
+// DescribeBasis describes the audit log that a result was computed from: its size, the brokers that signed it, and any
+// brokers whose search index was used.
 func DescribeBasis(b reader.Basis) string {
 	text := fmt.Sprintf("an audit log of %s signed by %s", cli.Count(int(b.Size), "event"), strings.Join(b.Brokers, ", "))
 	if len(b.Indexes) > 0 {

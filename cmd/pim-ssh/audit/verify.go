@@ -44,8 +44,8 @@ an archive, it is verified first, and every altered, truncated or missing file i
 			})
 			if err != nil {
 				return TellFailure(env, err, func(v verdict.Verdict) error {
-					// Print the combined verdict if possible, because it gives the reasons for every broker's audit
-					// log.
+					// If the combined verdict of all brokers shows the failure too, print that instead of v. It lists
+					// the problems in every broker's audit log.
 					if all.State == verdict.Failed {
 						v = all
 					}
@@ -74,7 +74,7 @@ func printResult(env *cli.Env, v reader.Result) error {
 		env.Term.Result("%s: %s: %d events in %s", v.Record, VerdictWord(verdict.Verified), v.Events, cli.Count(v.Periods, "period"))
 		return nil
 	}
-	if !v.IsArchive { // Skip the warnings for the archive, because the brokers' results already give them.
+	if !v.IsArchive { // Print these warnings only for a broker's audit log. For the archive, they would be repeats.
 		warnOfHistory(env, v)
 	}
 	if env.JSON() {

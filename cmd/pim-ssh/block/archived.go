@@ -14,14 +14,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// archivedSubjects searches the archive for the SSO subjects (permanent user IDs) that have used a user name, newest
-// first.
+// archivedSubjects searches the archived audit log for the SSO subjects (permanent user IDs) that have used a user
+// name. It returns the newest first.
 //
-// Brokers normally remember subjects when they delete archived events. The search is needed if release 0.3.0 deleted
-// the events, or if every broker has since lost its history. Read errors are only warnings, because the caller already
-// says what to do when no subject is found.
+// This is a fallback, because brokers normally remember subjects even after they delete archived events. They do not if
+// release 0.3.0 deleted the events, or if every broker has since lost its history.
+//
+// A read error is only a warning, because the caller already tells the user what to do when no subject is found.
 func archivedSubjects(ctx context.Context, c *cli.Connection, brokers *api.Client, of statement.Person) (seen []api.SeenSubject) {
-	// The call fails unless the user is an operator or auditor.
+	// Skip the search if the brokers have not deleted any events. Also skip it if they refuse this query, which only
+	// operators and auditors may make.
 	if dropped, err := brokers.Archived(ctx); err != nil || dropped.First == 0 {
 		return nil
 	}

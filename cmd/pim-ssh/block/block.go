@@ -95,7 +95,8 @@ func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
 type change struct {
 	name, subject, why string
 	lift               bool
-	// Both is set if the change covers keys as well as SSO identities. Ended grants are then printed once, at the end.
+	// both is set if the change covers SSH keys as well as SSO identities. The grants that it ends are then printed
+	// once after the two steps, instead of after each.
 	both          bool
 	skipsReplaced bool // if set, an unblock skips the user's old keys that the policy has replaced
 
@@ -149,7 +150,9 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 	subjects := func() error { return typed.subjects(ctx, c) }
 	first := subjects
 	last := keys
-	if typed.user() == c.Person() && !c.SignsByListedKey() { // users who block themselves must block their signing credential last
+	// A user who is blocking themselves still has to sign the second step. So if they sign through their SSO session,
+	// block their SSO identity last.
+	if typed.user() == c.Person() && !c.SignsByListedKey() {
 		first = keys
 		last = subjects
 	}
@@ -159,9 +162,11 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 	return err
 }
 
-// forListedOwner handles `block NAME@ISSUER --subject ID` when that subject belongs to a user whom the policy lists. It
-// returns a change that blocks that user entirely. The caller may be a directory service that knows only the subject,
-// and blocking only that would leave the user's SSH keys working.
+// forListedOwner widens `block NAME@ISSUER --subject ID` to block all of a user's credentials, if the policy lists a
+// user with that SSO subject.
+//
+// The command may come from a directory service that knows the user only by subject. Blocking just the SSO identity
+// would leave the user's SSH keys working.
 func (typed change) forListedOwner(c *cli.Connection) change {
 	if typed.lift || typed.subject == "" || !typed.user().FromDirectory() {
 		return typed

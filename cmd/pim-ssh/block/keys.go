@@ -61,7 +61,7 @@ type changedJSON struct {
 	Index uint64           `json:"index"`
 }
 
-// keys blocks or unblocks the keys that the name refers to, and returns their owner.
+// keys blocks or unblocks the keys that the command's argument selects (see findKeys), and returns their owner.
 func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Person, error) {
 	of, keys, err := typed.findKeys(ctx, c)
 	if err != nil {
@@ -96,7 +96,8 @@ func withoutReplaced(c *cli.Connection, of statement.Person, keys []statement.Ke
 
 func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) (err error) {
 	if body.Lift {
-		// Hosts ignore an unblock that is not newer than the block, and signed times have a resolution of one second.
+		// Wait, so that the unblock has a later timestamp than the block. Hosts would ignore it otherwise, and
+		// timestamps are in whole seconds.
 		time.Sleep(time.Second)
 	}
 
@@ -210,8 +211,8 @@ func ReplaceCommand(of statement.Person, key statement.Key) string {
 // findKeys returns the keys that typed.name refers to, and their owner. The name may be a user name, a fingerprint or a
 // public key file.
 //
-// An unblock chooses among the blocked keys. A block chooses among all keys that the policy has ever listed, except
-// that a current user's name selects only their keys in the current and pending revisions.
+// For an unblock, only blocked keys can match. For a block, any key that the policy has ever listed can match. However,
+// blocking a current user by name selects only their keys in the current and pending revisions, not their former keys.
 func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.Person, []statement.Key, error) {
 	name := typed.name
 	blocked := typed.lift

@@ -26,7 +26,8 @@ type savedBlocks struct {
 	Subjects []api.BlockedSubject `json:"subjects"`
 	Epoch    *uint64              `json:"epoch"` // nil if release 0.5.0 saved the list
 
-	// Lost maps each block that a restore from backup has undone to the command that repeats it.
+	// Lost holds the blocks that a restore from backup has undone. It maps each key or SSO identity to the command that
+	// blocks it again.
 	Lost map[string]string `json:"lost"`
 }
 
@@ -41,7 +42,8 @@ func save(ctx context.Context, c *cli.Connection) {
 	}
 	keys, keysErr := brokers.BlockedKeys(ctx)
 	subjects, subjectsErr := brokers.BlockedSubjects(ctx)
-	// Search for hosts only to learn the current epoch from the response.
+	// Find out the brokers' epoch, a number that changes with each restore from backup. The response to a host search
+	// includes it; the hosts themselves are not needed.
 	search, searchErr := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()})
 	if errors.Join(keysErr, subjectsErr, searchErr) != nil {
 		return
@@ -83,7 +85,8 @@ func load(env *cli.Env) (saved savedBlocks, path string) {
 	return saved, path
 }
 
-// Missing returns commands that repeat the blocks made after a backup was taken, as far as this computer knows them.
+// Missing returns a `pim-ssh block` command for each block that restoring the backup would lose. It knows only the
+// blocks that are saved on this computer.
 func Missing(env *cli.Env, backup *fsm.State, end statement.Time) []string {
 	saved, _ := load(env)
 	saved.Keys = slices.DeleteFunc(saved.Keys, func(b broker.BlockedKey) bool {

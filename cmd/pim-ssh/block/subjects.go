@@ -131,8 +131,8 @@ func submitSubject(ctx context.Context, c *cli.Connection, body statement.Subjec
 	return nil
 }
 
-// subjectsToBlock resolves a name and an optional subject to the SSO identities to block. To block all jobs of a
-// workload identity, it returns one element with neither issuer nor subject.
+// subjectsToBlock returns the SSO identities to block for the user or workload identity "of". subject is the value of
+// --subject, and may be empty. A result of one zero-valued element means all jobs of a workload identity.
 func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person, subject string) ([]api.SeenSubject, error) {
 	doc := c.Policy()
 	machine, isMachine := doc.Machines[of]
@@ -144,8 +144,8 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	case isMachine:
 		c.Term.Warn("this blocks only the jobs of %s whose sub is exactly %q; for all of them, leave out --subject", of, subject)
 		return []api.SeenSubject{{Issuer: machine.Issuer, Subject: subject}}, nil
-	// Look for the subject in old revisions too. A user who was removed from the policy may still have access through
-	// an SSO group, so it must be possible to block them.
+	// Search old policy revisions too, so that a user who was removed from the policy can still be blocked. Such a user
+	// may still have access through an SSO group.
 	case !of.FromDirectory() && subject != "":
 		revisions := slices.AppendSeq(slices.Clone(typed.revisions), c.Chain().Versions(1, policy.TopicUser(of), policy.TopicIssuers))
 		return listedSubjects(revisions, of, subject)
@@ -154,8 +154,8 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	case !isIssuer:
 		return nil, cli.Missing("write the user as NAME@ISSUER; to see the issuers: pim-ssh policy show",
 			"no such identity provider in the policy: %s", issuer)
-	// Block the given subject without checking that it belongs to this user name. The identity provider may have given
-	// the name to someone else, and a block must not be delayed.
+	// Accept the value of --subject without checking that it belongs to this user name. The identity provider may have
+	// given the name to someone else, so the check could fail and delay an urgent block.
 	case subject != "":
 		return []api.SeenSubject{{Issuer: issuer, Subject: subject}}, nil
 	}
@@ -179,8 +179,8 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	return seen, checkOneSubject(of, seen)
 }
 
-// listedSubjects returns the SSO subjects that the revisions list for a user. A non-empty last argument restricts the
-// result to that subject.
+// listedSubjects returns the SSO subjects (permanent user IDs) that the policy revisions list for a user. If the "only"
+// argument is not empty, all other subjects are left out.
 func listedSubjects(revisions []*policy.Document, of statement.Person, only string) (found []api.SeenSubject, _ error) {
 	isListed := false
 	for _, doc := range revisions {

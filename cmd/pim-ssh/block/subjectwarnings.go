@@ -11,10 +11,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// This file warns when blocking or unblocking an SSO identity may not have had the intended effect.
+// This file warns about two risks: that a user still has access after their SSO identity is blocked, and that a thief
+// regains access when it is unblocked.
 
-// checkIsUsersSubject warns if a user may still have access after a block with --subject. If the caller is one of the
-// policy's blockers, such as an HR system, it returns an error instead, because nobody would read the warning.
+// checkIsUsersSubject warns if a user may still have access under another identity after a block with --subject. It
+// returns an error instead if the command is run by one of the policy's blockers. Those are typically programs, such as
+// an HR system, so nobody would read a warning.
 func checkIsUsersSubject(ctx context.Context, c *cli.Connection, of statement.Person, subject string) error {
 	if subject == "" || !of.FromDirectory() {
 		return nil
@@ -57,7 +59,7 @@ func otherIdentity(ctx context.Context, c *cli.Connection, of statement.Person, 
 	return "", ""
 }
 
-// warnOfRevivedSessions names the cases in which a thief can get back in after an unblock.
+// warnOfRevivedSessions warns if unblocking a user could make a stolen SSO session or browser login work again.
 func warnOfRevivedSessions(ctx context.Context, c *cli.Connection, of statement.Person, unblocked []api.SeenSubject) {
 	if cluster, err := cli.Read(ctx, c, (*api.Client).Cluster); err == nil && cluster.Rules < feature.UnblockEndsSSO {
 		c.Term.Warn("the earlier SSO sessions of %s work again, because the upgrade to 0.4.0 is not finished; if one "+

@@ -12,9 +12,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Revisions returns the current policy revision, and those that are waiting for signatures or for their delay to pass.
-// The waiting ones were signed without knowledge of a new block, so the block must also cover the keys and SSO
-// identities that they would add.
+// Revisions returns the current policy revision, followed by any pending revisions, which are waiting for signatures or
+// for their delay to pass.
+//
+// A block must also cover the keys and SSO identities that a pending revision would give the user, because that
+// revision's signers did not know about the block.
 func Revisions(ctx context.Context, c *cli.Connection) []*policy.Document {
 	docs := []*policy.Document{c.Policy()}
 	if announced := c.Announced(); announced != nil {
@@ -34,15 +36,16 @@ func Revisions(ctx context.Context, c *cli.Connection) []*policy.Document {
 	return docs
 }
 
-// isWaiting reports whether key has never been listed by a revision that has taken effect.
+// isWaiting reports whether key is new in a pending policy revision, which means that neither the current revision nor
+// any earlier one lists it.
 func isWaiting(c *cli.Connection, key statement.Key) bool {
 	_, revision := c.Chain().LastOwner(key)
 	return revision == 0
 }
 
-// submitWithWaiting is like submitKeys, for a block that may include keys from policy revisions that are not in effect
-// yet. If the brokers refuse that block, it retries without those keys, and returns an error to say that they are not
-// blocked.
+// submitWithWaiting submits a block that may include keys that only a pending policy revision lists. Brokers may refuse
+// such a block. In that case, submitWithWaiting blocks the user's other keys, and returns an error that says that the
+// pending keys are not blocked.
 func (typed change) submitWithWaiting(ctx context.Context, c *cli.Connection, body statement.Block) error {
 	listed := slices.DeleteFunc(slices.Clone(body.Keys), func(key statement.Key) bool { return isWaiting(c, key) })
 	err := typed.submitKeys(ctx, c, body)

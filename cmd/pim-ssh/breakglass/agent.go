@@ -29,7 +29,7 @@ import (
 // each passphrase once, and keeps the keys in memory.
 type custodianAgent struct {
 	*cli.Env
-	agent.ExtendedAgent // the keys from files
+	agent.ExtendedAgent // in-memory keyring for the keys that were loaded from files
 	kit                 kit
 	via                 string // the bastion argument for the kit's "via" script; empty for a direct connection
 	dir                 string // temporary directory for the kit, the socket and identity files; close removes it
@@ -103,7 +103,8 @@ func (a *custodianAgent) listen() error {
 	return nil
 }
 
-// gather adds the named files and the ssh-agents of this machine, and asks for more files until there are enough keys.
+// gather collects custodians' keys from the given key files, and from the ssh-agents on this machine. It prompts for
+// more files until it has enough keys.
 func (a *custodianAgent) gather(ctx context.Context, files []string) error {
 	for _, path := range files {
 		if err := a.addFile(ctx, path); err != nil {
@@ -238,7 +239,8 @@ func (a *custodianAgent) addAgents() {
 	}
 }
 
-// addAgent adds the keys of still missing custodians from an ssh-agent, and reports whether it found any.
+// addAgent searches an ssh-agent for custodians' keys that have not been collected yet, and adds them. It reports
+// whether it added any.
 func (a *custodianAgent) addAgent(connected *keys.Agent) bool {
 	held, err := connected.List()
 	added := false
@@ -301,7 +303,8 @@ func (a *custodianAgent) ssh(ctx context.Context, custodians []policy.CustodianN
 	return cmd
 }
 
-// chosen returns as many of the custodians as are needed.
+// chosen returns the custodians whose keys are used to log in. If more are present than the policy requires, it takes
+// the first in alphabetical order.
 func (a *custodianAgent) chosen() []policy.CustodianName {
 	return slices.Sorted(maps.Keys(a.identities))[:a.kit.Needed]
 }

@@ -14,12 +14,12 @@ import (
 var errNoKnownHosts = cli.Missing("pim-ssh host list; if no broker is reachable, follow the printed instructions of an existing kit",
 	"this computer does not know of any enrolled hosts yet")
 
-// chooseHosts returns the named hosts, or all hosts outside pools if none is named. It also returns the policy revision
-// whose custodians can log in to them.
+// chooseHosts returns the hosts for a break-glass kit: the named hosts or, by default, all hosts that are not in a
+// pool. It also returns the policy revision from which to take the custodians.
 //
-// A removed host can be named too. It gets no policy updates, so it still trusts the custodians from the time of its
-// removal. If the first name is such a host, chooseHosts returns the revision from that time. Later names do not affect
-// the revision, because a kit has only one set of custodians.
+// That is normally the current revision. But a removed host gets no policy updates, so it still trusts the custodians
+// from the time of its removal. If names[0] is a removed host, chooseHosts therefore returns the revision from that
+// time. Only names[0] counts, because a kit has just one set of custodians.
 func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *policy.Document, err error) {
 	known, err := knownHosts(c, names)
 	if err != nil {
@@ -62,8 +62,9 @@ func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *
 	return chosen, doc, nil
 }
 
-// knownHosts returns saved hosts, including at least those that match names. It returns all saved hosts if names is
-// empty, or if a name is unknown, so that the caller can explain the error.
+// knownHosts looks up names among the hosts that are saved on this computer. The result may include other hosts too. If
+// names is empty, it returns all saved hosts. It does the same if a name is unknown, because the caller needs the full
+// list for its error message.
 func knownHosts(c *cli.Connection, names []string) (map[statement.HostName]client.Host, error) {
 	all := map[statement.HostName]client.Host{}
 	for _, name := range names {

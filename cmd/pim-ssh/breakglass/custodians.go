@@ -75,8 +75,8 @@ func readCustodians(files []string) (map[policy.CustodianName]statement.Key, err
 	return custodians, nil
 }
 
-// setCustodians proposes a policy revision that replaces all custodians. The last argument is how many must act
-// together; 0 keeps the current number, raised to at least 2.
+// setCustodians proposes a policy revision that replaces all custodians. The "needed" argument is how many of them must
+// act together. If it is 0, the policy's current number is used, with a minimum of 2.
 func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 	wanted map[policy.CustodianName]statement.Key, needed int) error {
 	c, err := env.Connect(ctx)

@@ -146,9 +146,10 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags sessionFlags
 
 var errNotAdmin = errors.New("only an operator or an auditor can announce a drill")
 
-// cannotAnnounce reports whether err means that the drill cannot be announced at all, even if the user requests a role
-// or signs again. That is so if the user cannot be an admin, if no broker is available, or if the brokers' rules
-// version is too old, which they report as broker.Invalid.
+// cannotAnnounce reports whether announcing a drill failed for a reason that the user cannot fix by requesting a role
+// or by signing again. There are three such reasons: the user is not eligible to be an operator or auditor, no broker
+// is available, or the brokers do not support announcements yet. Brokers report the last of these, an old rules
+// version, as broker.Invalid.
 func cannotAnnounce(err error) bool {
 	kind := broker.KindOf(err)
 	return errors.Is(err, errNotAdmin) || kind == broker.Unavailable || kind == broker.Invalid
@@ -187,9 +188,12 @@ func onlyEnforcing(env *cli.Env, all []kitHost, seen []hosts.Host) []kitHost {
 	})
 }
 
-// stopAgent is the script that a drill runs as root, to test that break-glass works without pim-hostd. It stops
-// pim-hostd, and waits while the drill tries a second login. It then reads that login's failures from standard input,
-// and restarts pim-hostd, even if the input was closed. If the script is killed, a systemd timer restarts pim-hostd.
+// stopAgent is the script that a drill runs as root on a host, to test that break-glass access works without pim-hostd.
+// The script stops pim-hostd and waits for a line on standard input. Meanwhile, pim-ssh tries a second login, and then
+// sends any failure messages as that line.
+//
+// The script then restarts pim-hostd, even if its input was closed instead. If the script is killed, a systemd timer
+// restarts pim-hostd.
 const stopAgent = `set -u
 back="systemctl start pim-hostd.socket pim-hostd.service"
 systemd-run --quiet --collect --unit=pim-breakglass-drill --on-active=300 $back ||
@@ -248,8 +252,9 @@ func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []s
 	return failures
 }
 
-// withoutAgent makes the drill's second login, while the host's agent is stopped, and checks that a single key is
-// refused. The failures that it returns go into the host's signed report in the audit log.
+// withoutAgent runs the part of a drill during which pim-hostd is stopped. It checks that the custodians can still log
+// in together, and that one custodian alone cannot. It returns a message for each failure, which the host then signs
+// and reports to the audit log.
 func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostName) []string {
 	var failures []string
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
@@ -285,6 +290,6 @@ func lastLine(stdout, stderr string, err error) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 }
 
-// maxReason is the maximum length of a failure's reason in bytes, chosen so that all of a host's failures fit into one
-// report item.
+// maxReason is the maximum length of the error text in each of a drill's failure messages, in bytes. A host reports all
+// its failures as one string, which must fit in statement.MaxItem.
 const maxReason = 120

@@ -17,7 +17,8 @@ import (
 // secondSheetTitle must not change, because removeOldSheet recognises existing files by it.
 const secondSheetTitle = "BREAK-GLASS: custodians and servers"
 
-// page returns the sheet to print, and a second one with custodians and hosts when the first has no room for them.
+// page returns the printable instructions. If the lists of custodians and hosts do not fit on the same sheet, it
+// returns them as a second sheet. Otherwise the second result is nil.
 func (k kit) page() (sheet, *sheet) {
 	page := sheet{title: "BREAK-GLASS: emergency access to a server when nothing else works"}
 	page.parts = []sheetPart{
@@ -195,9 +196,10 @@ func (k kit) servers() []string {
 	return lines
 }
 
-// lines formats the host's name, fingerprint and addresses, on one line if they fit. If the deployment uses ECDSA, it
-// lists two fingerprints: ssh normally shows the Ed25519 host key, but shows the ECDSA key if either side is in FIPS
-// mode.
+// lines formats the host's name, host key fingerprint and addresses, on one line if they fit.
+//
+// ssh normally shows the fingerprint of the Ed25519 host key, but shows the ECDSA one if the client or the server is in
+// FIPS mode. So if the deployment uses ECDSA, both fingerprints are listed.
 func (h kitHost) lines(width int, keyType statement.KeyType) []string {
 	addresses := strings.Join(h.addresses, " ")
 	usual := h.fingerprint(statement.Ed25519)

@@ -111,7 +111,8 @@ func kitCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// removeOldSheet removes the second sheet of an earlier kit in dir. It keeps the user's own files of the same names.
+// removeOldSheet deletes hosts.txt and hosts.html, the second page of instructions, if an earlier kit left them in dir.
+// It checks their title first, so that it never deletes unrelated files with those names.
 func removeOldSheet(env *cli.Env, dir string) {
 	for _, name := range []string{"hosts.txt", "hosts.html"} {
 		data, _ := readKitFile(dir, name) // usually there is no such file
@@ -153,7 +154,8 @@ func refreshHosts(ctx context.Context, env *cli.Env) []hosts.Host {
 	return seen
 }
 
-// newKit creates the kit for the named hosts, or for all hosts outside pools. It does not contact a broker.
+// newKit creates a break-glass kit for the named hosts. If names is empty, the kit covers all hosts that are not in a
+// pool. newKit does not contact a broker.
 func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 	c, err := env.Offline()
 	if err != nil {

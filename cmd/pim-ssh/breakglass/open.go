@@ -91,7 +91,8 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags session
 	return err
 }
 
-// kitToOpen returns a kit with the host first, and then its bastion if that needs break-glass too.
+// kitToOpen returns a break-glass kit for logging in to host, which is the kit's first host. If --via names a bastion
+// without a user name, the bastion needs a break-glass login too, and is the kit's second host.
 func kitToOpen(ctx context.Context, env *cli.Env, host string, flags sessionFlags) (kit, error) {
 	c, err := env.Offline()
 	if err != nil && len(flags.keys) > 0 {
@@ -113,8 +114,8 @@ func kitToOpen(ctx context.Context, env *cli.Env, host string, flags sessionFlag
 		names = append(names, flags.via)
 	}
 	k, err := newKit(ctx, env, names)
-	// If this computer knows no hosts, build a minimal kit from the --key files. This happens to a user with a new SSH
-	// key, who cannot fetch the list of hosts until that key is in the policy.
+	// If this computer has no saved hosts, build a minimal kit from the --key files. For example, a user with a new SSH
+	// key cannot fetch the list of hosts until the policy lists that key.
 	if errors.Is(err, errNoKnownHosts) && len(flags.keys) > 0 {
 		return kitFromKeys(ctx, env, host, flags.keys)
 	}

@@ -30,9 +30,11 @@ var comparedFiles = []string{"known_hosts", "page.txt", "hosts.txt"}
 // changes compares the stored kit in dir with the up-to-date kit k, and returns the reasons why the stored kit is
 // stale.
 //
-// If allHosts is set, k covers the whole fleet. A host that only the stored kit has then makes it stale, while a host
-// that only k has is just returned in unlisted. Otherwise k has the hosts that the user named, and the stored kit is
-// stale unless it has them all.
+// If allHosts is set, k covers the whole fleet. The stored kit is then stale if it lists a host that no longer exists.
+// New hosts do not make it stale, and are returned in unlisted.
+//
+// If allHosts is not set, k has only the hosts that the user named, and the stored kit is stale if it lacks any of
+// them.
 func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []statement.HostName, err error) {
 	files := map[string]string{}
 	for _, name := range comparedFiles {
@@ -109,8 +111,8 @@ func sameSet[T ~string](a, b []T) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// custodiansAreIn reports whether a kit's printed instructions name k's custodians and quorum. No other file in a kit
-// has that information.
+// custodiansAreIn reports whether a stored kit has all of k's custodians, and requires the same number of them to log
+// in. It searches the text of the kit's printed instructions, because no other file in a kit has that information.
 func (k kit) custodiansAreIn(printed string) bool {
 	for _, key := range k.Custodians {
 		if !strings.Contains(printed, key.Fingerprint()) {
@@ -139,7 +141,9 @@ type checkJSON struct {
 	Dir     string   `json:"dir"`
 	Changes []string `json:"changes"` // empty if the kit is not stale
 
-	Unlisted []statement.HostName `json:"unlisted,omitempty"` // hosts not in the kit; ssh asks for their fingerprints
+	// Unlisted names the enrolled hosts that the kit lacks. Custodians can still log in to them, but ssh asks for each
+	// host's fingerprint.
+	Unlisted []statement.HostName `json:"unlisted,omitempty"`
 }
 
 func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
@@ -186,8 +190,10 @@ func remember(env *cli.Env, files map[string]string) error {
 	return err
 }
 
-// WithKitWarning makes cmd's subcommands end with a warning if the user's last break-glass kit is stale. The check
-// reads every saved host. In a large fleet, it is therefore skipped for commands that concern only some hosts.
+// WithKitWarning makes each subcommand of cmd print a warning at the end if the user's last break-glass kit is stale.
+//
+// The check has to read every host that is saved on this computer. So in a large fleet, it is skipped after `pim-ssh
+// host` commands that select hosts by name or label.
 func WithKitWarning(env *cli.Env, cmd *cobra.Command) *cobra.Command {
 	cmd.PersistentPostRun = func(ran *cobra.Command, args []string) {
 		isAboutSome := cmd.Name() == "host" && (len(args) > 0 || ran.Flags().Changed("label"))

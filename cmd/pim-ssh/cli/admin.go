@@ -12,14 +12,16 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// adminWindows holds when the user's admin role grants expire, as the brokers last reported. It affects only what
-// commands attempt and which errors they show: brokers authorise every read and every signed message themselves.
+// adminWindows holds the expiry times of the user's temporary operator and auditor rights, as the brokers last reported
+// them. Commands use it only to decide what to attempt and which error to show. The real access checks are made by the
+// brokers, on every read and every signed message.
 type adminWindows struct {
 	until  map[statement.Admin]statement.Time
 	unread error // the error, if the brokers could not be asked
 }
 
-// Update fetches newer policy revisions and, if the user is eligible for an admin role, whether they hold it.
+// Update fetches newer policy revisions. If the user is eligible for an operator or auditor role, it also asks the
+// brokers whether the user currently has a grant for that role.
 func (c *Connection) Update(ctx context.Context) error {
 	if err := c.Client.Update(ctx); err != nil {
 		return err
@@ -32,8 +34,8 @@ func (c *Connection) Update(ctx context.Context) error {
 	return nil
 }
 
-// Policy returns the current policy revision. If the user had a grant for an admin role at the last Update, the
-// returned document treats them as such an admin.
+// Policy returns the current policy revision, adjusted for the user's temporary admin rights. For example, if the last
+// call to Update found a grant for an operator role, the returned policy treats the user as an operator.
 func (c *Connection) Policy() *policy.Document {
 	return c.Client.Policy().Holding(c.Person(), slices.Collect(maps.Keys(c.admin.until))...)
 }
@@ -47,8 +49,8 @@ func (c *Connection) AdminUntil(admin statement.Admin) statement.Time {
 	return c.admin.until[admin]
 }
 
-// WhileAdmin caps a lifetime at the time left on the user's admin grant. It is for things that are valid only while the
-// user is an admin, such as a host's enrolment token.
+// WhileAdmin shortens the duration "life", if necessary, so that it ends when the user's grant of the admin right
+// expires. Use it for things that are valid only while the user has that right, such as a host's enrolment token.
 func (c *Connection) WhileAdmin(admin statement.Admin, life statement.Seconds) statement.Seconds {
 	if until := c.AdminUntil(admin); until != 0 {
 		return max(1, min(life, until.Sub(c.Clock())))
@@ -63,7 +65,8 @@ func (c *Connection) CheckAdmin(admins ...statement.Admin) error {
 	return c.RequireAdmin(Denied("ask one of: "+List(c.Policy().Admins(admins[0])), "you are not an %s", words), admins...)
 }
 
-// RequireAdmin is like CheckAdmin, but returns the given error if the user cannot request a suitable role either.
+// RequireAdmin returns an error unless the user currently has one of these admin rights. If the user could request a
+// role with such a right, the error names that role. If not, it returns the "otherwise" argument.
 func (c *Connection) RequireAdmin(otherwise error, admins ...statement.Admin) error {
 	err := broker.RequireAdmin(c.Policy(), c.Person(), otherwise, admins...)
 	if _, eligible := c.Policy().AdminRoleFor(c.Person(), admins...); err != nil && eligible && c.admin.unread != nil {

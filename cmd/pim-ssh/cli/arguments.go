@@ -10,7 +10,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// OneArg requires exactly one positional argument. As in the functions below, name and hint appear in the usage error.
+// OneArg requires exactly one positional argument. The usage error calls the argument by name, such as "HOST", and
+// suggests hint as the next step. The functions below use name and hint in the same way.
 func OneArg(name, hint string) cobra.PositionalArgs {
 	return checkArgs(hint, "exactly one "+name, func(n int) bool { return n == 1 })
 }
@@ -51,8 +52,8 @@ func checkArgs(hint, wanted string, fits func(n int) bool) cobra.PositionalArgs 
 	}
 }
 
-// whyValue wraps the --why flag to record its position among the arguments. Only the words after it can be the rest of
-// an unquoted reason.
+// whyValue wraps the --why flag to note how many positional arguments come before it. This helps to detect a reason
+// that the user forgot to quote, as in `--why disk is full`. Only arguments after the flag can be part of that reason.
 type whyValue struct {
 	pflag.Value
 	flags      *pflag.FlagSet

@@ -33,7 +33,8 @@ func PlainFlagTexts(cmd *cobra.Command) {
 // and ctx has a short timeout.
 type Candidates func(ctx context.Context, c *Connection, typed string) []string
 
-// Complete completes any argument or the value of a flag, also after a comma. It never prompts and never prints an error.
+// Complete returns a shell completion function for arguments or for a flag's value. In a comma-separated list, it
+// completes the last item. It never prompts and never prints an error.
 func Complete(env *Env, candidates ...Candidates) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		before := typed[:strings.LastIndexByte(typed, ',')+1]
@@ -53,7 +54,7 @@ func Complete(env *Env, candidates ...Candidates) cobra.CompletionFunc {
 	}
 }
 
-// CompleteFirst is Complete for the first argument only.
+// CompleteFirst is like Complete, but offers completions only for a command's first positional argument.
 func CompleteFirst(env *Env, candidates ...Candidates) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
@@ -96,8 +97,8 @@ var flagCandidates = map[string]Candidates{"host": Hosts, "user": Users, "group"
 
 func nothing(context.Context, *Connection, string) []string { return nil }
 
-// completeNames registers completion for the flags in flagCandidates, on cmd and all its subcommands, unless a flag
-// already has its own.
+// completeNames sets up shell completion for common flags such as --host (see flagCandidates), on cmd and all its
+// subcommands. A flag that already has a completion function keeps it.
 func completeNames(cmd *cobra.Command, env *Env) {
 	for name, candidates := range flagCandidates {
 		if cmd.Name() == "sudo" && name == "user" { // here --user names a Unix account, as in sudo itself
@@ -112,8 +113,9 @@ func completeNames(cmd *cobra.Command, env *Env) {
 	}
 }
 
-// CompleteIDs completes the IDs of the requests from the list callback, or the IDs of their grants if the typed word
-// begins with "g". It never shows text that users wrote.
+// CompleteIDs returns a shell completion function for the IDs of the requests that list returns. If the typed word
+// begins with "g", it offers their grant IDs instead. The descriptions never include free text from users, such as a
+// request's reason.
 func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Request, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var found []cobra.Completion

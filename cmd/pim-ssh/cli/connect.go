@@ -122,7 +122,8 @@ func (e *Env) sessionFile() (string, error) {
 	return filepath.Join(dir, "session"), err
 }
 
-// Keys returns a finder for the user's SSH keys. name is the key that they chose when they joined, or "" for any key.
+// Keys returns a finder for the user's SSH keys. name is the path or fingerprint of the default key, which the user
+// chose when they joined. If name is empty, any key may be used.
 func (e *Env) Keys(name string) keys.Finder {
 	return keys.Finder{Default: name, Socket: e.Getenv("SSH_AUTH_SOCK"), Home: e.Getenv("HOME"), NoInput: e.NoInput,
 		Term: e.Term, MoreSockets: sync.OnceValue(func() []string { return keys.IdentityAgents(e.Getenv) })}

@@ -15,15 +15,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Env is what a command works with: everything outside the program that it depends on, the flags that every command
-// takes, and the terminal.
+// Env is the environment in which a command runs. It holds the global flags, the terminal, and all external
+// dependencies, such as the clock and the environment variables.
 type Env struct {
 	Stdout, Stderr *os.File // if Stdout is nil, results are discarded
 	Getenv         func(string) string
 	Now            func() time.Time
 	Random         io.Reader
 	UID            int
-	Windows        bool // running on Windows, where Getenv is a WindowsEnvironment
+	Windows        bool // true on Windows, where Getenv translates Unix variable names; see WindowsEnvironment
 	// OtherHome is set on Windows if HOME differs from the user's profile folder. An Include line in ssh_config then
 	// cannot use ~ for the profile folder, because ssh expands ~ to HOME.
 	OtherHome  bool
@@ -46,7 +46,7 @@ type Env struct {
 	// StateHome overrides XDG_STATE_HOME, to inspect a deployment that was joined while the variable had another value.
 	StateHome string
 
-	SigningKey string // --key, a key name that keys.Finder understands
+	SigningKey string // value of --key: the path or fingerprint of the key to sign with
 
 	Term    *term.Terminal
 	Results program.Output // wraps Stdout; Term and help texts write to it

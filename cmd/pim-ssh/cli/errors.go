@@ -25,8 +25,10 @@ const (
 	exitInterrupted = 130
 )
 
-// Denied returns an error for an action that is not allowed. As in Missing, Invalid and Usage, hint tells the user what
-// to do next. Except in Usage, the format may wrap another error with %w.
+// Denied returns an error for an action that is not allowed. hint tells the user what to do next, and format may wrap
+// another error with %w.
+//
+// The functions Missing, Invalid and Usage take the same arguments, but Usage does not support %w.
 func Denied(hint, format string, args ...any) error {
 	return broker.Refusef(broker.Denied, hint, format, args...)
 }
@@ -36,7 +38,8 @@ func Missing(hint, format string, args ...any) error {
 	return broker.Refusef(broker.Missing, hint, format, args...)
 }
 
-// Invalid returns an error for input or state that is not valid, whoever the user is.
+// Invalid returns an error for input or state that is not valid. Unlike Denied, it does not depend on the user's
+// rights.
 func Invalid(hint, format string, args ...any) error {
 	return broker.Refusef(broker.Invalid, hint, format, args...)
 }
@@ -57,12 +60,12 @@ func WithHint(err error, hint string) error {
 	return &hinted
 }
 
-// TimedOut is the error for a wait that ended while the request was still pending. Request is empty on a host, where
-// the request's ID is unknown.
+// TimedOut is the error for a timeout while waiting for a request to be answered. The Request field is empty if the
+// command runs on a host, where the request's ID is unknown.
 type TimedOut struct {
 	Request broker.RequestID
 	Hint    string // replaces the default hint, pim-ssh status
-	For     string // what was awaited, if it is not a request
+	For     string // describes what the command was waiting for, if that was not an approval
 }
 
 func (e *TimedOut) Error() string {
@@ -124,8 +127,8 @@ func ExitCode(err error) int {
 	return exitError
 }
 
-// Cause returns the error to show to the user. If the ssh-agent refused to sign, it returns that refusal, which would
-// otherwise look like an unreachable broker.
+// Cause returns the error to show to the user, which is usually err itself. If err wraps an ssh-agent's refusal to
+// sign, Cause returns just that refusal, because the outer error would wrongly suggest that no broker is reachable.
 func Cause(err error) error {
 	var refused *keys.AgentRefusal
 	if errors.As(err, &refused) {

@@ -25,8 +25,8 @@ func WriteFile(path string, data []byte, mode fs.FileMode) error {
 	return nil
 }
 
-// RewriteFile is WriteFile for a user's own file. It keeps the mode, a symbolic link to the file, and as much of the
-// owner and group as this user is allowed to set.
+// RewriteFile atomically replaces the content of a file that the user maintains. If path is a symbolic link, it
+// replaces the link's target. It preserves the file's mode, and also its owner and group where permitted.
 func RewriteFile(path string, data []byte) error {
 	path = followLinks(path)
 	info, err := os.Stat(path)

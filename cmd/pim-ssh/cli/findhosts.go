@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// FewHosts is how many hosts a command fetches if it shows only the first ones and counts the rest.
+// FewHosts is the number of hosts to fetch for an abbreviated list, which names a few hosts and only counts the others.
 const FewHosts = 5
 
 // Hosts returns all verified hosts, which is slow in a large fleet. The web UI may share the map between callers, so
@@ -31,11 +31,15 @@ func (c *Connection) HostsNamed(ctx context.Context, names ...statement.HostName
 
 // LearnHosts refreshes the saved hosts and host keys that pim-ssh gives to ssh.
 func (c *Connection) LearnHosts(ctx context.Context) {
-	_, _ = c.HostsNamed(ctx) // the caller's own API calls will report any problem with a broker or key
+	// Ignore the error. If the brokers are down or the user's key fails, the caller's other API calls report that.
+	_, _ = c.HostsNamed(ctx)
 }
 
-// HostsUnder returns the sorted names of a grant's hosts that match filter, and the number of further matches beyond
-// the filter's limit. For a grant by label it asks the brokers, and falls back to the saved hosts if that fails.
+// HostsUnder returns the sorted names of the hosts that a grant covers and that match filter. If the filter limits the
+// number of results, "more" is how many were left out.
+//
+// If the grant selects hosts by label, HostsUnder asks the brokers. If that fails, it uses the hosts that are saved on
+// this computer.
 func (c *Connection) HostsUnder(ctx context.Context, g broker.Grant, filter api.HostFilter) (names []statement.HostName, more int) {
 	if g.HasOpenHosts() {
 		found, err := c.FindHosts(ctx, filter.Under(g))
@@ -59,7 +63,7 @@ func (e *Env) SavedHosts(prefix string) []hoststore.Summary {
 	return hoststore.Enrolled(dir, prefix)
 }
 
-// SavedHostNames returns the names of SavedHosts.
+// SavedHostNames returns the names that start with prefix among the hosts saved on this computer.
 func (e *Env) SavedHostNames(prefix string) (names []string) {
 	for _, host := range e.SavedHosts(prefix) {
 		names = append(names, string(host.Name()))
@@ -73,8 +77,8 @@ func (c *Connection) SimilarHosts(ctx context.Context, typed string) []string {
 	return append(withDomain, c.SavedHostNames("")...)
 }
 
-// IsLargeFleet reports whether the fleet, when last seen, was so large that this computer may have saved only some of
-// its hosts.
+// IsLargeFleet reports whether the deployment had a large number of hosts when this computer last asked the brokers. If
+// so, only some of the hosts may be saved on this computer.
 func (e *Env) IsLargeFleet() bool {
 	dir, err := e.StateDir()
 	return err == nil && hoststore.ReadProgress(dir).IsLarge

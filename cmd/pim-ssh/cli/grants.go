@@ -17,8 +17,9 @@ func (c *Connection) UnverifiedGrants(ctx context.Context) ([]api.GrantView, err
 	return Read(ctx, c, (*api.Client).Grants)
 }
 
-// SeesEverything reports whether brokers show the user every grant, block and proposal. That includes users who are
-// eligible for an operator role, because they can revoke and block without requesting it.
+// SeesEverything reports whether brokers show this user every grant, block and policy proposal. That is true for
+// operators, auditors and stewards. It is also true for users who are merely eligible for an operator role, because
+// they may revoke and block without requesting the role first.
 func (c *Connection) SeesEverything() bool {
 	return c.Oversees() || c.Policy().MayBe(statement.Operator, c.Person())
 }
@@ -52,8 +53,9 @@ func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []a
 	return now
 }
 
-// CouldHonour reports whether a host might accept a grant. It considers every policy revision since the request,
-// because an offline host may still be using an older one. host is the zero value if name is not enrolled.
+// CouldHonour reports whether the named host might accept a grant. An offline host may still be using an old policy, so
+// CouldHonour tries every revision since the grant was requested. If the host is not enrolled, pass the zero value as
+// host.
 func (c *Connection) CouldHonour(view api.GrantView, name statement.HostName, host client.Host) bool {
 	token := summary.Body[statement.HostToken](host.Enrolment.Token)
 	token.Name = name

@@ -19,8 +19,8 @@ const helpColumns = 100
 // breakInParagraph matches a line break that is only there to keep a help text within helpColumns.
 var breakInParagraph = text.LazyRegexp(`(\S)\n(\S)`)
 
-// Help returns the help page of a command for a terminal's width, which is 0 for a pipe. The root's page is its Long text
-// alone, which fits one screen.
+// Help returns a command's help text, wrapped to the terminal's width in columns. Pass 0 if the output is a pipe. For
+// the root command it returns only cmd.Long, which is written to fit one screen.
 func Help(cmd *cobra.Command, columns int) string {
 	columns = min(columns, helpColumns)
 	if !cmd.HasParent() {

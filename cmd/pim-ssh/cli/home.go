@@ -35,8 +35,8 @@ func (e *Env) CheckOwnHome() error {
 // setupCommands write to ~/.ssh, or depend on the user's own runtime directory. Root cannot run them for another user.
 var setupCommands = []string{"init", "join", "login", "logout", "setup", "match", "policy require-mfa"}
 
-// checkMayUse returns an error if root, running with another user's HOME, must not use dir. Root may use dir only if it
-// already exists and is not owned by root, and never for one of setupCommands.
+// checkMayUse restricts root when it runs with another user's HOME, as after sudo -E. In that case it returns an error
+// if dir is missing or owned by root, or if the command is one of setupCommands. In all other cases it returns nil.
 func (e *Env) checkMayUse(dir string) error {
 	refusal := e.CheckOwnHome()
 	if refusal != nil && ownerOf(dir) != 0 && !slices.Contains(setupCommands, strings.TrimPrefix(e.Command, "account ")) {
@@ -45,17 +45,22 @@ func (e *Env) checkMayUse(dir string) error {
 	return refusal
 }
 
-// KeepOwner makes the files that root saves in another user's state and configuration belong to that user. Each file
-// changes owner as it is created, because the user's own commands may need it before this one ends.
+// KeepOwner handles root running with another user's HOME, as after sudo -E. It makes that user the owner of any file
+// that is saved in their state or configuration directory.
+//
+// Each file changes owner as soon as it is created, because the user's own commands may need the file while this
+// command is still running.
 func (e *Env) KeepOwner() {
 	if e.CheckOwnHome() != nil {
 		atomicfile.Created = e.handOver
 	}
 }
 
-// handOver gives a file that root has created to the user who owns the enclosing configuration or state directory. It
-// does the same for the directories in between. It recognises the state directory of any profile, because merely
-// reading another profile can repair, and so rewrite, its files.
+// handOver changes the owner of a file that root has created inside a user's configuration or state directory. The
+// file, and any subdirectories that lead to it, get the same owner as that directory.
+//
+// This applies to the state directories of all profiles, not just the current one. Even reading another profile can
+// rewrite its files, to repair them.
 func (e *Env) handOver(path string) {
 	config, _ := e.ConfigDir() // if this fails, nothing is saved in that directory anyway
 	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {

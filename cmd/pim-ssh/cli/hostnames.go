@@ -51,7 +51,8 @@ func HostAddress(of client.Host) (host, port string) {
 	return hostaddr.Split(of.Token.Addresses[0])
 }
 
-// KeepPort adds a port to a typed address that has none, if all the listed addresses use the same port.
+// KeepPort keeps a host's port when the user types a new address without one. For example, if all addresses in "listed"
+// use port 2222, then "db1" becomes "db1:2222". If their ports differ, the typed address is returned unchanged.
 func KeepPort(typed string, listed []string) string {
 	var ports []string
 	for _, address := range listed {

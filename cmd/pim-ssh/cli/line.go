@@ -12,8 +12,8 @@ import (
 // maxLinesInput is the limit for standard input, in bytes.
 const maxLinesInput = 16 << 10
 
-// ReadLines parses join codes of one kind from args, or from standard input if args is "-". It accepts an expired code,
-// because an earlier run of the same command may have used it before it expired.
+// ReadLines parses join codes of the given kind from args, or from standard input if args is "-". It does not reject
+// expired codes, because the user may be repeating a command whose first run used the code in time.
 func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 	if slices.Equal(args, []string{"-"}) {
 		data, err := bounded.Read(os.Stdin, maxLinesInput)
@@ -37,8 +37,8 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 	return lines, nil
 }
 
-// maxPromptLength tells pasted shell prompts from damaged join codes. A word this long or longer is treated as a join
-// code that has lost its beginning.
+// maxPromptLength limits which words before a pasted join code are ignored. A shorter word is assumed to be part of a
+// shell prompt or command. Any other word is treated as a join code whose beginning was cut off.
 const maxPromptLength = 40
 
 // splitLines groups words into candidate join codes, and always returns at least one. It rejoins a code that email or a

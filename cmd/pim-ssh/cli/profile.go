@@ -45,7 +45,8 @@ func (e *Env) CheckProfile() error {
 	return nil
 }
 
-// SuggestProfiles names the profiles that exist, if there are any and the one in use is not among them.
+// SuggestProfiles warns if the selected profile does not exist, and lists those that do. It prints nothing if there are
+// no profiles at all.
 func (e *Env) SuggestProfiles() {
 	if names := e.Profiles(); len(names) > 0 && !slices.Contains(names, e.ProfileName()) {
 		e.Term.Warn("  there is no profile %s; %s", e.ProfileName(), e.profileHint())
@@ -83,9 +84,11 @@ func (e *Env) Profiles() (names []string) {
 	return names
 }
 
-// commandStart matches the start of a pim-ssh command in a message, including the older names that brokers send. It
-// leaves out pim-ssh sudo, which runs on a host. It also matches quoted text and reasons, so that InProfile can skip
-// what users wrote.
+// commandStart finds the places in a message where InProfile adds --profile. It matches "pim-ssh" followed by a
+// subcommand, including the old subcommand names that brokers send. `pim-ssh sudo` is left out, because it runs on a
+// host.
+//
+// It also matches whole quoted strings, such as reasons, so that InProfile can leave text from users unchanged.
 var commandStart = text.LazyRegexp(`"(\\.|[^"\\])*"|--why '[^']*'|` +
 	`\bpim-ssh (access|account|alerts|approve|audit|block|breakglass|cancel|cluster|` +
 	`confirm|deny|doctor|explain|extend|host|inbox|init|login|policy|request|revoke|roles|show|status|unblock|user|web|` +

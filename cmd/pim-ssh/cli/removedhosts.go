@@ -29,8 +29,8 @@ func (e *Env) RemovalText(name statement.HostName, host hoststore.Former) string
 	return fmt.Sprintf("host %s was removed by %s at %s: %q", name, host.By, e.Instant(host.At), host.Why)
 }
 
-// CheckNotRemoved returns an error that describes the removal, if an operator removed the host. Call it for a host that
-// is not enrolled.
+// CheckNotRemoved helps to explain why a host is not enrolled. If an operator removed the host, it returns an error
+// that says who did so, when and why. Do not call it for an enrolled host.
 func (c *Connection) CheckNotRemoved(asked string) error {
 	name := statement.HostName(hostaddr.Normalize(asked))
 	host, removed := c.RemovedHosts()[name]

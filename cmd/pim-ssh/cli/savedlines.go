@@ -11,8 +11,11 @@ import (
 	"pim-ssh/broker/invite"
 )
 
-// SavedLines stores the join codes of one kind that host add has printed, by host or pool name. They let a repeated
-// command print the same code, and tell ssh which hosts are about to join. Only the user can read the files.
+// SavedLines stores the join codes that `pim-ssh host add` has printed, by name. There is one store for hosts and one
+// for pools, and only the user can read the files.
+//
+// The codes are saved so that repeating the command prints the same code, and so that pim-ssh's ssh hook knows which
+// hosts are about to join.
 type SavedLines struct{ dir string }
 
 // SavedLines returns the store of join codes for hosts or for pools.
@@ -24,9 +27,11 @@ func (e *Env) SavedLines(kind invite.Kind) (SavedLines, error) {
 	return SavedLines{filepath.Join(state, string(kind)+"-lines")}, nil
 }
 
-// AddressKey returns the name, "[host]:port", under which a join code is saved for a host's address. The brackets keep
-// it from colliding with a host name. Join codes are saved by address as well as by name, because ssh replaces an alias
-// with its address before it runs pim-ssh.
+// AddressKey converts a host's address to a SavedLines key of the form "[host]:port". The brackets keep the key from
+// colliding with a host name.
+//
+// A join code is saved under the host's address as well as its name. That is because ssh resolves an alias first, and
+// passes only the address to pim-ssh.
 func AddressKey(address string) string {
 	host, port := hostaddr.Split(address)
 	return "[" + host + "]:" + port

@@ -12,7 +12,8 @@ func Scope(hosts []statement.HostName, labels map[string]string) string {
 	return List(summary.Where(hosts, labels))
 }
 
-// RoleAndScope returns what follows "pim-ssh request": ROLE@SCOPE, or only the role if it is an admin role.
+// RoleAndScope formats a role and its hosts as the argument of `pim-ssh request`, such as "dba@db1". An admin role
+// applies to no hosts, so it has no "@" part.
 func RoleAndScope(role statement.RoleName, hosts []statement.HostName, labels map[string]string) string {
 	return strings.TrimSuffix(string(role)+"@"+List(summary.Scope(hosts, labels)), "@")
 }

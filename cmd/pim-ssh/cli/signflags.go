@@ -29,8 +29,9 @@ type EditFlags struct {
 
 	CustodianKeys []string // Key files of current custodians. They sign too if the change requires custodians' signatures.
 
-	// FileIsOptional lets an urgent change, such as removing a user, proceed without policy.yaml. It applies when
-	// --policy is not given and the default file does not match the current policy.
+	// FileIsOptional is for urgent changes, such as removing a user. It lets the change proceed without updating
+	// policy.yaml if that file does not match the current policy. It has no effect if the user named a file with
+	// --policy.
 	FileIsOptional bool
 }
 
@@ -43,9 +44,10 @@ func (f *EditFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.Path, "policy", "", PolicyUsage)
 }
 
-// TakeOwnKey looks for the user's own key among the --key arguments, makes it the signing key, and returns the other
-// arguments. It is for commands where --key normally names other users' keys. A key cannot have two owners, so the
-// user's own key can only be meant for signing.
+// TakeOwnKey is for commands whose --key flag normally names other people's keys. If one of the names is the user's own
+// key, TakeOwnKey makes that the signing key. It returns the remaining names.
+//
+// This is unambiguous, because the policy never lets the user's key belong to someone else too.
 func (c *Connection) TakeOwnKey(ctx context.Context, names []string) (others []string) {
 	own := c.Policy().People[c.Person()].Keys
 	for _, name := range names {

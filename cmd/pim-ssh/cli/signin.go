@@ -11,7 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Join opens the deployment defined by data, the content of a signed policy file. It saves nothing until Pin is called.
+// Join opens the deployment defined by data, the content of a signed policy file. Nothing is written to disk until the
+// caller saves the deployment with the connection's Pin method.
 func (e *Env) Join(settings Settings, data []byte) (*Connection, error) {
 	config, err := e.ClientConfig(settings)
 	if err != nil {
@@ -24,16 +25,16 @@ func (e *Env) Join(settings Settings, data []byte) (*Connection, error) {
 	return e.connection(c, settings), nil
 }
 
-// FinishSignIn verifies an SSO login, and saves it together with the deployment. This connection and later ones then
-// act as the user who logged in.
+// FinishSignIn verifies an SSO login, and saves the session and the deployment's signed policy on this computer. From
+// then on, this connection and later commands act as the user who logged in.
 func (c *Connection) FinishSignIn(ctx context.Context, s client.SignIn) (*policy.SignIn, error) {
 	s.KeyName = cmp.Or(s.KeyName, s.Key.Fingerprint())
 	says, err := c.UseSignIn(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	// If the policy lists the key that was used for this login, save it as the user's key. Commands can then still use
-	// it after the SSO session expires.
+	// An SSO session is bound to an SSH key. If the policy lists that key, save it in the settings, so that commands
+	// can still sign with it after the session expires.
 	if says.Listed && c.Settings.Person != says.Person {
 		c.Settings = Settings{Person: says.Person, Key: s.KeyName}
 	}

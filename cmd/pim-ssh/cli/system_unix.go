@@ -43,8 +43,8 @@ func ownerOf(path string) int {
 	return int(info.Uid)
 }
 
-// inheritOwner changes the owner of each component of the relative path name to the owner of dir. It does not follow
-// links that lead out of dir.
+// inheritOwner gives the file dir/name the same owner as dir. It does the same for the directories in between: if name
+// is "a/b", it changes both dir/a/b and dir/a. It does not follow links that lead out of dir.
 func inheritOwner(dir, name string) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

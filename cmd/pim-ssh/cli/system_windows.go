@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// isPrivate always returns true. WindowsEnvironment keeps the directory inside the user's profile, from which it
-// inherits its access list. ssh itself also refuses a key that others can read.
+// isPrivate always returns true on Windows. No check is needed, because WindowsEnvironment puts the runtime directory
+// inside the user's profile folder, whose access list it inherits. In addition, ssh refuses a key file that others can
+// read.
 func isPrivate(fs.FileInfo, int) bool { return true }
 
 // replaceProcess runs the program and then exits with its exit code, because Windows has no exec.
@@ -29,7 +30,8 @@ func replaceProcess(path string, argv []string) error {
 // restoreOwner does nothing, because a new file inherits the access list of its directory.
 func restoreOwner(string, fs.FileInfo) {}
 
-// tryLock opens a file that nobody else can open, and that Windows deletes when it is closed or the process ends.
+// tryLock locks path without blocking, by opening path+".lock" for exclusive use. Windows deletes the lock file when it
+// is closed, or when the process ends.
 func tryLock(path string) (lock *os.File, isBusy bool) {
 	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE|windows.O_FILE_FLAG_DELETE_ON_CLOSE, 0o600)
 	return lock, errors.Is(err, windows.ERROR_SHARING_VIOLATION)

@@ -153,8 +153,8 @@ func (e *Env) timeCell(t statement.Time, inPipe, future string) term.Cell {
 	return term.Cell{Text: inPipe, OnTerminal: distance(t, e.Clock(), future)}
 }
 
-// distance formats t relative to now, such as "3m ago". For a later time it uses the format string in future, such as
-// "in %s". Seconds are shown only for less than a minute.
+// distance formats t relative to now, such as "3m ago". If t is later than now, it uses the "future" argument as the
+// format, such as "in %s". Durations of a minute or more are shown without seconds.
 func distance(t, now statement.Time, future string) string {
 	d := now.Sub(t)
 	format := "%s ago"

@@ -22,8 +22,9 @@ const maxSuggestions = 4
 // flagSynonyms maps old flag names, and names that users expect from other programs, to the current names.
 var flagSynonyms = map[string]string{"reason": "why", "duration": "for", "person": "user", "hosts": "host", "new-line": "new-code"}
 
-// guesses maps words that users try as commands to the command that they probably mean. Each entry applies at the top
-// level and under the commands in parents.
+// guesses holds suggestions for commands that users often try but that do not exist. For example, the first entry
+// suggests "audit list" to a user who types "search" or "logs", either directly after "pim-ssh" or after "pim-ssh
+// audit".
 var guesses = []struct{ words, parents, meant string }{
 	{"search logs", "audit", "audit list"},
 	{"who active sessions", "access audit host user", "access list"},

@@ -37,7 +37,8 @@ func (c *Connection) DidYouMeanUser(typed string) string {
 	near, _ := text.Nearest(typed, known)
 	meant := NonEmpty(near)
 	_, suffix := statement.Person(typed).CutIssuer()
-	// A dot after the @ means an email address, which still needs @ISSUER appended.
+	// An SSO user's name ends in @ISSUER, as in bob@corp. If there is a dot after the @, the user typed an email
+	// address instead, so that suffix is still missing.
 	lacksIssuer := !strings.Contains(typed, "@") || strings.Contains(string(suffix), ".")
 	for _, issuer := range slices.Sorted(maps.Keys(doc.Issuers)) {
 		if doc.Issuers[issuer].Client != "" && lacksIssuer && !strings.ContainsAny(typed, ":/") {

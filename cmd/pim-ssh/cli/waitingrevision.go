@@ -2,7 +2,8 @@ package cli
 
 import "pim-ssh/broker/client"
 
-// WaitingRevision returns the revision that stewards signed and that waits for stewards.delay, or nil.
+// WaitingRevision returns the policy revision that stewards have signed, but whose waiting period (the stewards.delay
+// setting) has not passed yet. It returns nil if there is none.
 func (c *Connection) WaitingRevision() *client.Announced {
 	if a := c.Announced(); a != nil && len(a.Stewards) > 0 {
 		return a

@@ -57,8 +57,8 @@ func Names[K ~string, V any](byName map[K]V) []string {
 // RoleNames returns the names of all roles, sorted.
 func RoleNames(doc *policy.Document) []string { return Names(doc.Roles) }
 
-// SomeOf describes how many of the remaining names are still needed, such as "2 of carol,dave,frank". If all are
-// needed, it just lists them.
+// SomeOf describes who still has to act, such as "2 of carol,dave,frank". In that example, missing is 2 and left has
+// the three names. If all of them are needed, it returns just the names.
 func SomeOf[T ~string](missing int, left []T) string {
 	if missing >= len(left) {
 		return List(left)

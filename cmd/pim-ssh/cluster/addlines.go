@@ -18,7 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// How long, and how often, cluster add asks whether new brokers have copied the audit log.
+// The timeout and polling interval with which `pim-ssh cluster add` waits for new brokers to copy the audit log.
 const (
 	catchUpTimeout = 2 * time.Minute
 	catchUpEvery   = 500 * time.Millisecond
@@ -80,8 +80,8 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 	return printAdded(c, result)
 }
 
-// warnOfExpiringLines warns if a join code will expire before stewards.delay has passed, in which case the same command
-// cannot be run again.
+// warnOfExpiringLines warns if a join code will expire before the policy revision that adds its broker can take effect
+// (see stewards.delay). The user has to repeat `cluster add` at that point, and would then need new join codes.
 func warnOfExpiringLines(c *cli.Connection, lines []invite.Line) {
 	from := c.Clock().Add(c.Policy().Stewards.Delay)
 	if waiting := c.WaitingRevision(); waiting != nil {
@@ -132,7 +132,8 @@ func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*ap
 	return all, nil
 }
 
-// listInPolicy proposes the revision that lists the brokers. It returns that revision's state, or "" once it is in effect.
+// listInPolicy proposes a policy revision that adds the new brokers. It returns "" if they are now in the current
+// policy. Otherwise it returns the pending revision's state: "waiting" or "announced".
 func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFlags, added []*api.InvitedBroker) (pending string, err error) {
 	change := func(e *policyfile.Editor, doc *policy.Document) error {
 		for _, b := range added {
@@ -143,8 +144,8 @@ func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFl
 		return nil
 	}
 
-	// If the signed policy already lists the new brokers, all that is left is to update the local policy.yaml. That is
-	// optional, so do not fail if the operator has no usable copy of the file.
+	// If the signed policy already lists the new brokers, the edit below only updates the local policy.yaml. That
+	// update is optional, so skip it if the operator has no usable copy of the file.
 	isListed := !slices.ContainsFunc(added, func(b *api.InvitedBroker) bool { return c.Policy().Brokers[b.Name] != b.Entry() })
 	if isListed && policycmd.CheckEditable(ctx, c, flags, change) != nil {
 		return "", nil
@@ -170,9 +171,11 @@ func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.Inv
 	if err != nil {
 		return err
 	}
-	// There is nothing to do if the broker is already a member with this disk ID. That cannot be checked for one of the
-	// cluster's founding brokers: it reports its own disk ID, which may differ from the one that it joined with. In
-	// that case, submit the change and let the brokers decide.
+	// There is nothing to do if the broker is already a member with this disk ID.
+	//
+	// For a broker that founded the cluster, the comparison proves nothing. view.Disk is then just the ID that the
+	// broker reports now, which may not be the disk with which it became a member. So always submit the change for such
+	// a broker, and let the cluster decide.
 	if view := views[b.Name]; view.Disk == b.Disk && !view.Founding &&
 		(view.Membership == flags.membership() || (view.Membership == api.MembershipCatchingUp && !flags.watching)) {
 		return nil
@@ -224,7 +227,8 @@ func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership,
 	}
 }
 
-// warnAfterAdding warns of what would go wrong if the leader failed.
+// warnAfterAdding warns about weaknesses that would matter if the leader failed: too few voters, brokers that cannot
+// reach each other, and brokers with different notification destinations.
 func warnAfterAdding(ctx context.Context, c *cli.Connection) {
 	brokers, err := c.API(ctx)
 	if err != nil {

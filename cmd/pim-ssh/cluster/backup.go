@@ -70,8 +70,8 @@ never deletes files.`,
 				out = args[0]
 			}
 			if newKey != "" {
-				// Check access before writing the key file, because the command cannot be retried once that file
-				// exists.
+				// Check that the user may make a backup before creating the key file. --new-key never overwrites a
+				// file, so after a later failure the same command could not be repeated.
 				if _, err := connectToBackUp(cmd.Context(), env); err != nil {
 					return err
 				}
@@ -117,8 +117,9 @@ type backupJSON struct {
 	SignedBy statement.BrokerName `json:"signed_by"`
 	Epoch    uint64               `json:"epoch"`
 
-	Archived uint64   `json:"archived,omitzero"` // how many of the events are stored only in the archive
-	Parts    int      `json:"parts,omitzero"`    // number of files in the incremental backup series, of which File is the last
+	Archived uint64 `json:"archived,omitzero"` // how many of the events are stored only in the archive
+	// Parts is the number of files in an incremental backup. The File field names the newest of them.
+	Parts    int      `json:"parts,omitzero"`
 	Added    *uint64  `json:"added,omitzero"`    // events that this run added to the series
 	Unneeded []string `json:"unneeded,omitzero"` // files of earlier backup series that are no longer needed
 }
@@ -167,11 +168,11 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
 		}
 		// If the brokers have lost events that this computer saw earlier, still back up what is left. Do this only for
-		// the first audit log, which is the longest: verification compares it with all the others, so no broker has the
-		// events.
+		// the first broker, which has the longest audit log. Verification compares that log with all the others, so if
+		// it lacks the events, no broker has them.
 		//
-		// Do not save this log's checkpoint. It would overwrite the earlier checkpoint, which is the evidence of the
-		// loss.
+		// Do not call logs.Save in this case. That would overwrite the checkpoint saved on this computer, which is the
+		// evidence of the loss.
 		if i == 0 && auditlog.LacksEvents(err) {
 			auditLog.wentBack = true
 			if written, err = write(auditLog); err == nil {
@@ -203,8 +204,8 @@ type brokerAuditLog struct {
 	wentBack bool
 }
 
-// verify verifies the audit log, starting after the given snapshot, and passes each event to the take callback. The
-// callback's output may be trusted only if verify returns no error.
+// verify verifies the events that come after the state snapshot "from". It passes each event to take as it goes, before
+// the overall result is known. So if verify returns an error, the caller must discard whatever take produced.
 func (r brokerAuditLog) verify(from *carryover.Carryover, take func(verifylog.Event, []byte) error) (verifylog.Verified, error) {
 	var failed error
 	r.checks.From = from
@@ -231,7 +232,7 @@ func (r brokerAuditLog) verify(from *carryover.Carryover, take func(verifylog.Ev
 	return found, cmp.Or(err, failed)
 }
 
-// result describes a backup that ends at this audit log's checkpoint.
+// result returns the summary to print for a backup of this audit log, up to the last event that the broker signed.
 func (r brokerAuditLog) result(file string, epoch, archived uint64) backupJSON {
 	return backupJSON{File: file, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker, Epoch: epoch,
 		Archived: archived}
@@ -259,8 +260,8 @@ func writeFile(r brokerAuditLog, path string, keys []age.Recipient) (backupJSON,
 // log can then be backed up and restored even if the brokers' clocks ran ahead.
 const noLimit = statement.Time(1) << 40
 
-// warnOfFaults warns if a host was shown a different audit log, or if the newest event is dated in the future. These
-// problems make an audit fail, but must not prevent a backup or a restore.
+// warnOfFaults warns if a host reports having seen an audit log that contradicts this one, or if the newest event is
+// dated in the future. `pim-ssh audit verify` fails in these cases, but a backup or a restore must still be possible.
 func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 	if err := found.CheckHosts(); err != nil {
 		env.Term.Warn("%v; pim-ssh audit verify fails until a restore explains this", err)
@@ -272,8 +273,10 @@ func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 }
 
 // writeEncrypted writes an encrypted file atomically. It overwrites any existing file, so callers must check first that
-// there is none. Refusing to overwrite atomically would need a hard link, which the file systems of USB sticks do not
-// support.
+// there is none.
+//
+// The usual way to create a file atomically without overwriting is a hard link. That is not an option here, because the
+// file systems of USB sticks do not support hard links.
 func writeEncrypted(path string, kind backup.Kind, head backup.Head, keys []age.Recipient,
 	fill func(*backup.Writer) error) error {
 	return atomicfile.WriteStream(path, 0o600, func(file io.Writer) error {

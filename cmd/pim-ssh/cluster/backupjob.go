@@ -11,8 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// runBackupJob is one run of pim-ssh-backup.service. It requests a grant, does the backup, and ends the grant. The
-// reason that it gives for ending the grant tells the brokers whether the backup succeeded.
+// runBackupJob is one run of pim-ssh-backup.service. It requests a grant, makes the backup, and then ends the grant.
+// The message that ends a grant includes a reason, which the job uses to tell the brokers whether the backup succeeded.
 func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) error {
 	c, err := env.Connect(ctx)
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// series writes incremental backups to a directory, one part for each run.
+// series writes incremental backups to a directory. Each run adds one file, called a part. A series is a full backup
+// and the parts that follow it.
 type series struct {
 	env  *cli.Env
 	dir  *backup.Directory
@@ -24,7 +25,7 @@ type series struct {
 	to   []string // the encryption keys in text form, as given with --to
 }
 
-// partPlan describes the next part to write.
+// partPlan describes the next file of an incremental backup: which series it belongs to, and where its events start.
 type partPlan struct {
 	backup.Series
 	after statement.LogHead // where the previous part ends; zero if this part starts a new series
@@ -73,8 +74,8 @@ func (s series) add(r brokerAuditLog) (backupJSON, error) {
 	return result, nil
 }
 
-// write adds one file to an incremental backup, with the events since the previous file. It verifies the events as it
-// goes, starting from the given state snapshot.
+// write adds one file to an incremental backup, with the events since the previous file. While writing, it verifies all
+// events after the state snapshot "from", and passes each to the "also" callback.
 func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
 	head := backup.Head{Signed: r.Signed.Text, After: plan.after}
 	if plan.after.Size == 0 {
@@ -92,7 +93,8 @@ func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryove
 			return out.Add(leaf)
 		})
 		plan.Epoch = found.Epoch
-		// A newer epoch means that the cluster was restored, which resolves conflicts with earlier backups.
+		// A higher epoch means that the cluster has been restored since the last backup. That explains why earlier
+		// backups have events that the brokers lack, so stop listing them as contradictions.
 		if found.Epoch > s.dir.Newest.Epoch {
 			plan.Contradicts = nil
 		}
@@ -100,10 +102,10 @@ func (s series) write(r brokerAuditLog, plan *partPlan, from *carryover.Carryove
 	})
 }
 
-// plan decides whether to add to the newest series of incremental backups, or to start a new series with a full backup.
+// plan decides whether to continue the newest incremental backup, or to start a new series with a full backup.
 //
-// It also adds the previous backup's checkpoint to r.checks. Verification then fails if the audit log has lost events
-// since that backup, unless a restore explains the loss.
+// It also modifies r.checks, so that the audit log is compared with the end of the previous backup. Verification then
+// fails if the log has lost any events that were backed up, unless a restore explains the loss.
 func (s series) plan(r *brokerAuditLog) (partPlan, error) {
 	newest := s.dir.Newest
 	next := partPlan{Series: s.dir.Begin()}
@@ -146,8 +148,9 @@ func (s series) plan(r *brokerAuditLog) (partPlan, error) {
 		return partPlan{Series: newest, after: end.LogHead}, nil
 	}
 
-	// Mark the older series as redundant, but only if the series numbers are consecutive. A skipped number means that
-	// the directory has other backup files, whose content is unknown.
+	// The new full backup makes the earlier series redundant. Mark them so only if the new series number directly
+	// follows the previous one. If a number was skipped, the directory has other backup files in between, whose content
+	// is unknown.
 	if next.Number == newest.Number+1 {
 		next.Replaces = newest.Replaces
 	}

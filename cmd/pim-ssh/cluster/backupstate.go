@@ -12,9 +12,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// verifiedState speeds up incremental backups. It saves a snapshot of the brokers' state machine after the events
-// verified so far, so that the next backup has to replay only newer events. The snapshot is stored on this computer
-// next to the saved policy, and is equally trusted. It is never written into a backup.
+// verifiedState speeds up incremental backups. Verifying the audit log means replaying its events through the brokers'
+// state machine. verifiedState saves a snapshot of the resulting state, so that the next backup has to replay only
+// newer events.
+//
+// The snapshot is stored on this computer, and is trusted just like the policy that is saved next to it. It is never
+// written into a backup.
 type verifiedState struct {
 	env *cli.Env
 	of  string // the directory of backups
@@ -24,8 +27,9 @@ type verifiedState struct {
 	pending [][]byte // events since the last point at which a snapshot can be taken
 }
 
-// maxPending limits how many events verifiedState buffers while it waits for a point where a snapshot is possible. If
-// the buffer fills up, later events are left out of this run's snapshot.
+// maxPending limits the length of verifiedState.pending. Snapshots are possible only after certain events (see
+// verifiedState.add), so events are buffered until the next such point. If the buffer fills up first, the snapshot
+// stops advancing for the rest of this run.
 const maxPending = 64 * audit.Width
 
 func (v *verifiedState) path() (string, error) {
@@ -37,9 +41,10 @@ func (v *verifiedState) path() (string, error) {
 	return filepath.Join(state, "backups", statement.HashOf([]byte(dir)).String()), err
 }
 
-// load returns the snapshot that the previous backup saved, or nil if verification cannot resume from it. The snapshot
-// must match the start of r's audit log, and cover no more than index events. The broker must also still have every
-// event after the snapshot.
+// load returns the snapshot that the previous backup saved. index is the number of events that are already backed up.
+//
+// It returns nil if verification cannot resume from the snapshot: if the snapshot does not match r's audit log, if it
+// goes beyond index, or if the broker has deleted events that come after it.
 func (v *verifiedState) load(r brokerAuditLog, index uint64) *carryover.Carryover {
 	path, err := v.path()
 	if err != nil || index == 0 {
@@ -67,8 +72,9 @@ func (v *verifiedState) begin(from *carryover.Carryover) (err error) {
 	return err
 }
 
-// add buffers the next event. A snapshot is possible only at the end of a command, and at a multiple of audit.Width
-// events. At each such point, add applies the buffered events to the snapshot.
+// add buffers the next event, and advances the snapshot if one can be taken after that event. Two conditions must hold.
+// The event must be the last that its state machine command produced, and the number of events so far must be a
+// multiple of audit.Width.
 func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	if len(v.pending) == maxPending {
 		return nil
@@ -87,7 +93,8 @@ func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	return nil
 }
 
-// save stores the snapshot, followed by its hash. Call it only after the whole audit log has been verified.
+// save writes the snapshot to a file. It appends a hash, so that load can detect a damaged file. Call it only after the
+// whole audit log has been verified.
 func (v *verifiedState) save() error {
 	path, err := v.path()
 	if err != nil || v.builder.Size() == v.began {

@@ -230,10 +230,11 @@ func submitChange(ctx context.Context, c *cli.Connection, body statement.Cluster
 	return c.Submit(ctx, body)
 }
 
-// diskOf returns the disk ID that is needed to remove a broker from the cluster, and warns about the risks of the
-// removal. The ID is "" if the broker founded the cluster and still has its original disk.
+// diskOf returns the ID of a broker's storage, which the message that removes the broker must include. The ID is "" for
+// a broker that founded the cluster and still has its original disk. diskOf also warns about the risks of the removal.
 //
-// The ID is one broker's unverified answer. That is safe, because the other brokers reject a removal with a wrong ID.
+// The ID comes from whichever broker answers, and is not verified. That is safe, because the other brokers reject a
+// removal with a wrong ID.
 func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (statement.Disk, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
@@ -267,8 +268,9 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 		cli.DidYouMean(string(name), others))
 }
 
-// removalWarnings returns the risks of removing a running voter. Brokers themselves refuse only a removal that would
-// lose the majority immediately.
+// removalWarnings returns warnings about removing a voting broker that is still running, for example that one more
+// failure would then stop the cluster. The brokers do not guard against such risks. They refuse only a removal that
+// would leave them without a majority right away.
 func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []string) {
 	if !removed.Reachable || removed.Membership != api.MembershipVoter {
 		return nil

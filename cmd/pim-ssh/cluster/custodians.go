@@ -19,9 +19,11 @@ type custodian struct {
 	signer ssh.Signer
 }
 
-// custodians finds as many custodians' keys as break-glass access requires. It takes the keys named on the command line
-// first, then those in the ssh-agent, which a remote custodian may have forwarded. If the policy has custodians,
-// brokers and hosts refuse a restore without their signatures.
+// custodians finds the custodians' keys with which to co-sign the restore. If the policy has custodians, brokers and
+// hosts require as many of their signatures as for break-glass access.
+//
+// It takes the keys named on the command line first. It then searches the ssh-agent, which may have been forwarded by a
+// remote custodian.
 func (r *restoration) custodians(ctx context.Context) ([]custodian, error) {
 	b := r.Policy().Breakglass
 	if b == nil {

@@ -51,10 +51,11 @@ func showReachable(ctx context.Context, env *cli.Env, cause error) error {
 	return cause
 }
 
-// explainOutage returns an error that says which brokers to start, if some are running but none is ready. Otherwise it
-// returns cause, which is more helpful if the real problem is a wrong address or key.
+// explainOutage improves the error for an unavailable cluster. If some brokers are running but none is ready, the new
+// error says which brokers to start. In other cases it returns the original error, cause, which is more helpful if the
+// real problem is a wrong address or key.
 //
-// To work out the majority, it assumes that all brokers are voters, because the real list of voters is unavailable
+// When it works out how many brokers must run, it assumes that all of them vote. The real list of voters is unavailable
 // during an outage.
 func explainOutage(brokers []reachableJSON, cause error) error {
 	var down []statement.BrokerName

@@ -104,12 +104,14 @@ type restoreJSON struct {
 	Root    statement.Hash         `json:"root"`
 	Policy  uint64                 `json:"policy"` // the policy's revision number
 	Brokers []statement.BrokerName `json:"brokers"`
-	// How many events the backup is known to lack, judging by later checkpoints.
+	// Lacks is how many events are known to have been logged after the backup. It comes from checkpoints (brokers'
+	// signatures over the audit log) that are newer than the backup.
 	Lacks    uint64         `json:"lacks"`
 	BackupAt statement.Time `json:"backup_at"`         // time of the backup's last event; later events are lost
 	Archived uint64         `json:"archived,omitzero"` // how many of the events are stored only in the archive
 
-	// Commands to block again the users and keys whose blocks the backup is known to lack.
+	// Blocks has a `pim-ssh block` command for each known block that the restore will undo, so that the operator can
+	// repeat it.
 	Blocks []string `json:"repeat_blocks,omitempty"`
 }
 
@@ -129,7 +131,8 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	if err != nil {
 		return err
 	}
-	// The user only has to be eligible for the operator role, because no broker is running to grant it.
+	// Accept a user who is merely eligible for an operator role. They cannot request the role now, because no broker is
+	// running during a restore.
 	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) {
 		return cli.Denied("ask one of: "+cli.List(doc.Admins(statement.Operator))+
 			"; or if a steward has a newer signed policy file: pim-ssh login CHAINFILE --no-sso",
@@ -226,9 +229,11 @@ func (r *restoration) sign(ctx context.Context) error {
 	return errors.Join(noteEpoch(r.Env, epoch), r.print(body))
 }
 
-// allReadRestoreFields reports whether a restore message may use the fields that rules version 7 added. The brokers and
-// every host in the backup must understand them. Checking the rules version is not enough, because older hosts keep
-// working under version 7. If such a host could not parse the restore, it would never sync again.
+// allReadRestoreFields reports whether the brokers, and all hosts in the backup, can parse the fields that release
+// 0.4.0 added to the restore message.
+//
+// The brokers can if they use rules version 7 or later. Hosts must be checked one by one, because hosts with an older
+// release keep working with such brokers. A host that could not parse the restore message would never sync again.
 func allReadRestoreFields(state *fsm.State) bool {
 	return state.Rules() >= feature.StatementsOf040 && !slices.ContainsFunc(state.Hosts(), func(h fsm.EnrolledHost) bool {
 		return h.Readiness == nil || releaseBeforeRules7.MatchString(h.Readiness.Version)
@@ -390,8 +395,8 @@ func (r *restoration) print(body statement.Restore) error {
 	return nil
 }
 
-// epochFile returns the path of the file with the newest epoch that this computer has signed or seen. It prevents two
-// restores from using the same number.
+// epochFile returns the path of the file that stores the highest epoch that this computer has signed or seen. Each
+// restore needs a new, higher epoch number, and the file keeps two restores from using the same one.
 func epochFile(env *cli.Env) (string, error) {
 	state, err := env.StateDir()
 	return filepath.Join(state, "epoch"), err

@@ -33,9 +33,11 @@ type restoration struct {
 	flags    restoreFlags
 	backup   *backup.Backup
 	auditLog verifylog.Sound
-	added    [][]byte // events appended to the backup, to adopt newer policy revisions
-	saved    []verifylog.Seen
-	lacks    uint64 // how many events the backup is known to lack
+	// added holds the events that this restore appends to the backup's audit log. They apply the policy revisions that
+	// are newer than the backup.
+	added [][]byte
+	saved []verifylog.Seen
+	lacks uint64 // how many events the backup is known to lack
 }
 
 // read verifies the backup, and appends any newer policy revisions that this computer has.
@@ -90,9 +92,11 @@ func otherBackupHint(err error) string {
 	return "use a different backup"
 }
 
-// raiseRules raises the restored state's rules version to the one that the next policy revision requires. This is
-// needed if the cluster's version was raised after the backup was taken. That change was lost, so the operator signs it
-// again.
+// raiseRules raises the rules version, which determines the features that brokers accept, until it supports the next
+// policy revision.
+//
+// This is needed if an operator raised the version after the backup was taken. The backup lacks that change, so the
+// operator who is restoring signs it again.
 func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	next, _ := r.Chain().At(state.Chain().Ref().Revision + 1)
 	needed := policy.RulesFor(next.V)
@@ -108,11 +112,11 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	return nil
 }
 
-// signNextRules signs a message that raises the rules version by one. The message is backdated to the restored state's
-// time, and signed with a key that the policy listed then.
+// signNextRules signs a message that raises the rules version by one. The message is backdated to the time of the last
+// restored event, and signed with a key that the policy listed at that time.
 //
-// The delay of each later policy revision is counted from the last event. If the message had the current time, every
-// attempt to restore would restart those delays.
+// Backdating matters because a policy revision that follows may have a waiting period, which is counted from the last
+// event. If this message had the current time, every attempt to restore would restart that waiting period.
 func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (statement.Proof, error) {
 	head, err := r.Head(statement.KindCluster, client.FilingLife)
 	if err != nil {
@@ -138,9 +142,11 @@ func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (stat
 		"raising the version needs a key that revision %d lists for you, and none was found", then.Revision)
 }
 
-// adoptAnnounced puts into effect a policy revision that is waiting for its delay to pass, or returns an error if it is
-// too early. A delay normally starts when brokers announce the revision. For a revision that is newer than the backup,
-// no broker may have been running, so it starts at the backup's last event.
+// adoptAnnounced applies a pending policy revision to the restored state. It returns an error if the revision's waiting
+// period has not passed yet.
+//
+// The waiting period normally starts when brokers announce the revision. But a revision that is newer than the backup
+// may have been signed while no broker was running. Its waiting period starts at the backup's last event instead.
 func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	announced, is := state.Announced()
 	if !is {
@@ -160,9 +166,11 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	return r.add(state, announced.Proof, announced.From)
 }
 
-// checkStewardsDelay returns an error if a revision's stewards.delay has not passed yet. It also refuses a revision
-// that replaces every broker. Hosts accept a delayed revision only from a broker that they already know, so they could
-// never receive that revision.
+// checkStewardsDelay checks a policy revision that has a waiting period (the stewards.delay setting). It returns an
+// error if the period has not passed yet.
+//
+// It also returns an error if the revision replaces every broker. Hosts could never receive such a revision, because
+// they accept a revision with a waiting period only from a broker that they already know.
 func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.Announced) error {
 	next, _ := r.Chain().At(announced.Revision)
 	keepsBroker := false
@@ -183,19 +191,19 @@ func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.
 	return nil
 }
 
-// cosignHint explains how custodians can co-sign a revision, so that it skips stewards.delay, while no broker is
-// running.
+// cosignHint tells the user how to skip a policy revision's waiting period (stewards.delay), by having the custodians
+// sign the revision too. The steps work without any running broker.
 func (r *restoration) cosignHint() string {
 	dir, _ := r.StateDir()
 	return fmt.Sprintf("have the custodians sign it too, so that it does not wait: pim-ssh policy sign FILE --custodian NAME "+
 		"--key KEY; then rm %s, and run pim-ssh login FILE --no-sso", filepath.Join(dir, "chain"))
 }
 
-// explainRefusal handles a policy revision that is refused during a restore. It replaces the error's hint with one that
-// works while no broker is running.
+// explainRefusal adapts the error for a policy revision that the state machine refuses during a restore. It replaces
+// the error's hint with one that works while no broker is running.
 //
-// If the revision would leave no voting broker, the hint is to sign it again. That is safe, because no broker or host
-// can have accepted such a revision.
+// If the revision would leave no voting broker, the hint is to sign a corrected revision with the same number. That
+// cannot fork the policy, because no broker or host can have accepted the faulty revision.
 func (r *restoration) explainRefusal(revision uint64, err error) error {
 	if broker.ReasonOf(err).Code == "policy-waits" {
 		return cli.Denied(r.cosignHint(), "another policy revision %d was waiting at the time of the backup, and only a "+
@@ -211,9 +219,10 @@ func (r *restoration) explainRefusal(revision uint64, err error) error {
 		"revision %d: %v", revision, err)
 }
 
-// add applies a signed message to the restored state, and appends the resulting events to the audit log. A restore uses
-// it to catch up with policy revisions that are newer than the backup, because the newest revision says which brokers
-// to restore.
+// add applies a signed message to the restored state, and appends the resulting events to the audit log.
+//
+// It is used to apply policy revisions that are newer than the backup. The restore needs them because the newest
+// revision determines which brokers are restored.
 func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.Time) error {
 	command, err := fsm.CommandFor(proof, at)
 	if err != nil {
@@ -236,16 +245,17 @@ func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.
 	return nil
 }
 
-// backupEnd is where the backup ends, without the events that were added to it.
+// backupEnd returns the end of the audit log as it was backed up. It does not count the events that this restore has
+// appended (r.added).
 func (r *restoration) backupEnd() statement.BackupEnd {
 	return statement.BackupEnd{Events: r.auditLog.Signed.Size, Epoch: r.auditLog.Epoch}
 }
 
-// compare checks the backup against known checkpoints of the audit log. Unless --despite is given, it refuses a backup
-// that contradicts a checkpoint that this computer or a host has seen.
+// compare checks the backup against checkpoints, which are brokers' signatures over the audit log up to some event. It
+// refuses a backup that contradicts a checkpoint that this computer or a host has seen, unless the user gave --despite.
 //
-// A checkpoint that is simply newer than the backup is normal. It is an error only if the user passed that checkpoint
-// with --seen.
+// A backup that merely ends before a checkpoint is normal, and is accepted. The exception is a checkpoint given with
+// --seen, whose events the backup must contain.
 func (r *restoration) compare() (err error) {
 	config, err := audit.ReaderConfig(r.Connection)
 	if err == nil {

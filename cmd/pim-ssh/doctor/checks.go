@@ -136,7 +136,8 @@ func checkCustodians(_ context.Context, c *cli.Connection) Result {
 		r = missing("there is no break-glass key, so only a host's console lets you in during an outage")
 	case b.Needed < 2:
 		r = missing("one key alone opens every host")
-		if breakglass.RecoveryKeyFile(c.Env, b) == "" { // the recovery key has been moved offline
+		// If the recovery key is no longer where `pim-ssh init` wrote it, the user has to pass its path.
+		if breakglass.RecoveryKeyFile(c.Env, b) == "" {
 			command += " --key RECOVERYKEY"
 		}
 	case len(b.Custodians) == b.Needed:
@@ -167,7 +168,8 @@ func checkMFA(_ context.Context, c *cli.Connection) Result {
 	}
 
 	for _, person := range keyless {
-		// Skip the current user if they will run policy require-mfa, which adds their security key.
+		// The current user needs no command of their own if `pim-ssh policy require-mfa` is suggested below, because
+		// that also adds their security key.
 		if isRequired || person != c.Person() {
 			r = r.run("pim-ssh user add " + string(person) + " --security-key")
 		}

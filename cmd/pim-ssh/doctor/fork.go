@@ -13,8 +13,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// findForks reports whether brokers or hosts have stopped because of a policy fork (two revisions with the same
-// number). It never reports that there is no fork, because an offline host may have seen one.
+// findForks returns a result if brokers or hosts have stopped because of a policy fork, which means two different
+// revisions with the same number. If it finds no fork, it returns nothing rather than a passed check, because a host
+// that is offline may have seen one.
 func findForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (found []Result) {
 	add := func(r Result) {
 		r.Check = "fork"
@@ -39,8 +40,8 @@ func forkedHosts(ctx context.Context, c *cli.Connection) (names []statement.Host
 		return nil
 	}
 	views, _ := brokers.HostStates(ctx, "") // Ignore the error: checkCluster already reports unavailable brokers.
-	// Recognise a fork by the finding's text. Its ID does not help, because existing releases of pim-hostd use one ID
-	// for every reason to refuse grants.
+	// Recognise a fork by the text of the host's finding. f.ID is too vague, because existing releases of pim-hostd
+	// report the same ID whatever made them refuse grants.
 	isFork := func(f hoststate.Finding) bool { return strings.Contains(f.What, policy.ErrFork.Error()) }
 	for _, view := range views {
 		if slices.ContainsFunc(view.State.Findings, isFork) {

@@ -144,8 +144,8 @@ func (r *initRun) createAndJoin(ctx context.Context, b *api.InvitedBroker) error
 	return c.Pin()
 }
 
-// create writes and signs the first policy, and sends it to the broker. It first saves everything that a rerun would
-// need.
+// create signs the first policy and sends it to the broker. Before sending, it saves policy.yaml, the user's settings
+// and the signed policy, so that `pim-ssh init` can be run again after an interruption.
 func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.Proof, error) {
 	if err := b.CheckLine(r.Clock()); err != nil {
 		return nil, err
@@ -163,7 +163,8 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 		return nil, err
 	}
 	alone := policy.Document{Brokers: map[statement.BrokerName]policy.Broker{b.Name: b.Entry()}}
-	// Use the same key type as for grants, because hosts in FIPS mode refuse Ed25519.
+	// Give the recovery key the same type as the deployment's grant keys. Always using Ed25519 would not work, because
+	// hosts in FIPS mode refuse it.
 	recovery, err := recoveryKey(ctx, r.Env, r.recoveryFile, alone.GrantKeyType())
 	if err != nil {
 		return nil, err
@@ -183,8 +184,10 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 	return &first, b.HandOver(ctx, api.Handover{Policies: []statement.Proof{first}})
 }
 
-// adminName returns the first admin's user name: the --user flag, or else the login name. The name is never root: a
-// user's personal account on hosts has the user's name, and the root account must require a grant.
+// adminName returns the first admin's user name: the value of --user, or else the local login name.
+//
+// The name cannot be "root". The user's personal account on hosts has the same name, so it would be the root account,
+// which must require a grant.
 func (r *initRun) adminName() (statement.Person, error) {
 	const hint = "add --user NAME, with a name in lower case such as dave"
 	login := strings.ToLower(cmp.Or(r.Getenv("USER"), r.Getenv("LOGNAME"), r.Getenv("USERNAME"), "root"))

@@ -12,9 +12,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// offered is the path of a file that lists, one per line, the first policies that this user has signed and sent. If the
-// broker's answer is lost, the next run uses the list to recognise the deployment as its own. The file is removed once
-// the user has joined.
+// offered is the path of a file that lists each first policy that `pim-ssh init` has signed and sent from this
+// computer, one per line.
+//
+// The broker may accept a policy, but its answer may get lost. The next run of init then finds an existing deployment,
+// and uses this file to confirm that this user created it. The file is removed once the user has joined.
 type offered string
 
 func offeredIn(stateDir string) offered { return offered(filepath.Join(stateDir, "first-policies")) }

@@ -19,7 +19,8 @@ type Activity struct {
 	What    statement.ReportWhat `json:"what"`
 	Account statement.Account    `json:"account,omitzero"`
 	Detail  []string             `json:"detail,omitempty"` // the command, why it was refused, or what was left behind
-	Cleared bool                 `json:"-"`                // the host found changes, but says that this grant did not make them
+	// Cleared is set if the host found changes, such as a new account, but has ruled out this grant as their cause.
+	Cleared bool `json:"-"`
 }
 
 // ReadActivity returns what hosts reported about a grant. It warns of reports that are known to be missing.
@@ -34,7 +35,8 @@ func ReadActivity(ctx context.Context, c *cli.Connection, reports *reader.GrantR
 	return activity
 }
 
-// ActivityIn returns the logins, commands, refusals and changes left behind among a grant's reports.
+// ActivityIn converts the hosts' reports about a grant to a list for display. It includes logins, sudo commands,
+// refused attempts, and changes that were left behind on hosts.
 func ActivityIn(activity reader.Activity) (all []Activity) {
 	for _, r := range activity.Reports {
 		found := r.LeftBehind()
@@ -56,8 +58,8 @@ var activityLabels = map[statement.ReportWhat]string{statement.SessionOpened: "l
 	statement.CommandRan: "sudo ran", statement.ReportsSummed: "summary",
 	statement.SessionRefused: "refused", statement.ResidueFound: "leftovers"}
 
-// isActivity reports whether a report is shown as activity. Sudo sessions are left out, because their commands are
-// shown instead.
+// isActivity reports whether a host's report belongs in the list of a grant's activity. The report that sudo opened a
+// session is left out, because the list shows the sudo command itself.
 func isActivity(r statement.Report) bool {
 	return activityLabels[r.What] != "" && (r.What != statement.SessionOpened || r.Service == "sshd")
 }

@@ -155,7 +155,8 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if err != nil {
 		return err
 	}
-	// FindHosts also refreshes the saved hosts, so that ssh does not mistake a removed host for the new one.
+	// Check whether the name is already enrolled. This call also refreshes the hosts saved on this computer, so that
+	// ssh does not confuse the new host with a removed one.
 	found, err := c.FindHosts(ctx, api.HostsNamed(body.Name))
 	if err != nil {
 		return err
@@ -185,8 +186,8 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 
 	isShown := term.IsTerminal(env.Stdout) && !env.JSON()
 	result := invited(c, string(body.Name), line, risk != nil && isShown && !yes)
-	// Prefix the command with sudo only for interactive use. Scripts take the join code from the third word of
-	// "pim-hostd join CODE".
+	// Prefix the suggested command with "sudo" only for interactive use. The prefix would break scripts, which expect
+	// the join code as the third word of "pim-hostd join CODE".
 	if isShown && term.IsTerminal(os.Stdin) && !env.NoInput {
 		result.Next = "sudo " + result.Next
 	}
@@ -195,8 +196,8 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	return result.print(env)
 }
 
-// bodyAsSSH builds an unsigned host token. Unlike flags.body, it treats the name as an ssh destination: an alias or an
-// IP address, with an optional port.
+// bodyAsSSH builds the unsigned token with which a host enrols. Unlike tokenFlags.body, it interprets the host argument
+// as ssh would. The argument may therefore be an ssh_config alias or an IP address, and may have a port.
 func (flags tokenFlags) bodyAsSSH(ctx context.Context, env *cli.Env) (statement.HostToken, error) {
 	route, _ := ssh.Route(ctx, flags.name)
 	flags.name, _ = hostaddr.Split(flags.name)
@@ -220,8 +221,8 @@ func checkUsable(ctx context.Context, c *cli.Connection, body statement.HostToke
 		invite.CheckRoles(c.Policy(), body.Name, c.Policy().LabelsOf(body.Name, "", body.Labels)))
 }
 
-// confirmEnrolled handles host add for a name that is already enrolled. It signs nothing, so it fails if different
-// labels or addresses were requested.
+// confirmEnrolled handles `pim-ssh host add` for a host that is already enrolled. It only tells the user so, and
+// changes nothing. It therefore returns an error if the flags ask for different labels or addresses.
 func confirmEnrolled(c *cli.Connection, listed api.HostView, host client.Host, flags tokenFlags,
 	wanted statement.HostToken) error {
 	replace := fmt.Sprintf("if another machine replaces it, first run: pim-ssh host remove %s --why TEXT", wanted.Name)

@@ -50,11 +50,11 @@ func (f *poolFlags) declare(cmd *cobra.Command) {
 	set.BoolVar(&f.newKey, "new-key", false, "with --pool: add another provisioning key, to replace the current one")
 }
 
-// addPool implements host add --pool. It proposes a policy revision with a provisioning key for the pool, and prints a
-// join code that contains the key's secret.
+// addPool implements `pim-ssh host add --pool`. It proposes a policy revision that gives the pool a provisioning key,
+// with which machines can enrol themselves. It then prints a join code that contains the key's secret.
 //
-// The secret is saved on this computer first. Repeating the command therefore reuses the key, and prints a join code
-// that refers to the newest revision.
+// The secret is saved on this computer before the revision is proposed. Repeating the command therefore reuses the key,
+// and just prints a new join code for the newest policy revision.
 func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEditor) error {
 	name, wanted, err := flags.wantedPool()
 	if err != nil {
@@ -96,7 +96,8 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		return err
 	}
 	if err != nil {
-		env.Term.Warn("%s", err) // the key is already in the policy, so the join code works anyway
+		// Only warn about the failed edit. The pool's key was already in the policy, so the join code works anyway.
+		env.Term.Warn("%s", err)
 	}
 
 	if _, isListed := line.PoolIn(c.Policy()); !isListed {
@@ -184,8 +185,9 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 	return line, saved.Save(string(name), line)
 }
 
-// proposedPool returns the settings of the join code's pool from a pending policy revision, if that revision has the
-// pool. This lets the user repeat host add --pool without retyping the settings.
+// proposedPool searches the pending policy revision for the pool that a join code belongs to, and returns the pool's
+// settings. The user can thus repeat `host add --pool` without retyping the settings, even before the revision takes
+// effect.
 func proposedPool(ctx context.Context, c *cli.Connection, line invite.Line) (policy.Pool, bool) {
 	next := new(policy.Document)
 	if announced := c.Announced(); announced != nil {

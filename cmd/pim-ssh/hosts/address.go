@@ -140,8 +140,8 @@ func conflictingHosts(ctx context.Context, c *cli.Connection, tokens ...statemen
 	return shownHosts(ctx, brokers, filter)
 }
 
-// shownHosts returns the unverified hosts that match a filter, or all hosts if the brokers do not support searching. It
-// returns no hosts on error.
+// shownHosts asks the brokers for the hosts that match a filter, and does not verify the answer. If the brokers do not
+// support searching, it returns all hosts. On error it returns none.
 func shownHosts(ctx context.Context, brokers *api.Client, filter api.HostFilter) []api.HostView {
 	found, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter})
 	if !errors.Is(err, api.ErrCannotSearch) {

@@ -37,10 +37,12 @@ type breakglassJSON struct {
 	Over       statement.Time        `json:"over,omitzero"`
 	Items      []string              `json:"told"`          // the details from the host's signed report
 	Recordings []string              `json:"recordings"`    // sudo recordings, each as "PATH: SHA-256"
-	More       int                   `json:"more,omitzero"` // number of later sessions that brokers do not list separately
-	Signed     bool                  `json:"signed"`        // whether the report was signed by the machine that now has this host name
-	// Entries is set only for a drill, and lists the IDs of its sessions. Entry is then the drill's ID (d-N), and the
-	// other fields describe its first session.
+	More       int                   `json:"more,omitzero"` // how many later sessions appear only in the audit log
+	// Signed is true if the report's signature was verified. It is false if the host has since been removed or
+	// reinstalled.
+	Signed bool `json:"signed"`
+	// Entries lists the IDs of a drill's sessions, and is empty for a single session. For a drill, the "entry" field
+	// holds the drill's ID (d-N), and the other fields describe the drill's first session.
 	Entries []string `json:"entries,omitempty"`
 }
 
@@ -52,8 +54,9 @@ func (e BreakglassSession) ID() string {
 	return summary.BreakglassID(e.entered.Session, e.entered.Host)
 }
 
-// enteredBy returns who logged in: the custodians, or the account at the console. For a report that sessions may have
-// been missed, it returns the host's explanation.
+// enteredBy returns who logged in: the custodians for a break-glass session, or the account for a console session. A
+// host can also report that it may have failed to notice sessions. Such a report names nobody, so enteredBy returns the
+// host's explanation instead.
 func enteredBy(r statement.Report) string {
 	var names []string
 	for _, custodian := range r.Custodians() {
@@ -103,8 +106,9 @@ func BreakglassSessions(ctx context.Context, c *cli.Connection) (all []Breakglas
 	return foldDrills(all, c.Clock()), invalid, err
 }
 
-// singleSessions returns the unreviewed sessions without combining drills. Brokers show them only to operators, auditors
-// and stewards, and brokers of version 0.1.0 do not track them.
+// singleSessions returns the unreviewed break-glass and console sessions, listing each session of a drill separately.
+// Brokers show these sessions only to operators, auditors and stewards, so other users get an empty result. The result
+// is also empty with brokers of release 0.1.0, which do not track these sessions.
 func singleSessions(ctx context.Context, c *cli.Connection) (all []BreakglassSession, invalid int, err error) {
 	if !c.Oversees() {
 		return nil, 0, nil
@@ -223,8 +227,8 @@ func WarnOfBreakglass(c *cli.Connection, all []BreakglassSession) {
 	}
 }
 
-// Key identifies the session uniquely. ID does not, because two machines that used the same host name can each have a
-// session with the same ID.
+// Key returns a unique identifier for the session. The result of the ID method is not unique: if a new machine takes
+// over a host name, its sessions can have the same IDs as the old machine's.
 func (e BreakglassSession) Key() string {
 	if e.drill != nil {
 		return e.ID()

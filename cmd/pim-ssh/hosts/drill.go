@@ -10,14 +10,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// drill holds the sessions of one test of break-glass access, which are reviewed together.
+// drill holds the sessions of one test of break-glass access. The sessions are reviewed together.
 //
-// Only the brokers say that a session belongs to a drill, and the client cannot verify that. It can verify who logged
-// in and for how long, because the host signs those facts. If the host has since been removed, they are shown as
-// unverified.
+// The brokers decide which sessions belong to a drill, and the client cannot verify that. The client can verify who
+// logged in and for how long, because each host signs those facts. If a host has since been removed, its sessions are
+// shown as unverified.
 type drill struct {
 	breakglass []BreakglassSession // in audit log order
-	others     []uint64            // audit log indexes of the unreviewed sessions outside this drill
+	// others holds the audit log indexes of the unreviewed sessions that are not part of this drill. The drill's review
+	// must exclude them.
+	others []uint64
 }
 
 // longestDrillLogin is an upper bound on how long pim-ssh breakglass drill stays logged in to a host.
@@ -69,7 +71,8 @@ func (d *drill) ids() (ids []string) {
 	return ids
 }
 
-// unverified returns the ids of the sessions whose machine has been removed, or has left its pool.
+// unverified returns the IDs of the sessions whose reports cannot be verified, because the host has been removed or has
+// left its pool.
 func (d *drill) unverified() (ids []string) {
 	for _, e := range d.breakglass {
 		if e.unverified != nil {
@@ -113,8 +116,8 @@ func (e BreakglassSession) drillCard(env *cli.Env) term.Card {
 	}}
 }
 
-// reviews returns the review statements for a session or a drill. The caller fills in Head and Reason. A drill needs
-// several statements only if it exceeds the size limits of a BreakglassSpan.
+// reviews returns the unsigned messages that mark a session or a drill as reviewed. The caller must fill in their Head
+// and Reason fields. There is only one message, unless a drill is too large for a single statement.BreakglassSpan.
 func (e BreakglassSession) reviews() []statement.Review {
 	if e.drill == nil {
 		return []statement.Review{{Entry: e.view.Report.Hash()}}

@@ -89,8 +89,8 @@ func splitAtCommas(arguments []string) (patterns []string) {
 // explainUnknownLabels tells the user which of the filter's label keys no host has, and suggests a similar key.
 func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 	known := map[string]bool{}
-	// The empty prefix lists all labels, but that list may be truncated. So also look up each of the filter's keys on
-	// its own.
+	// Collect the label keys that hosts have, using a prefix search. Searching for "" finds all labels, but the result
+	// may be truncated. So also search for each key in the filter.
 	for _, prefix := range append(slices.Collect(maps.Keys(f.labels)), "") {
 		for _, label := range completeLabels(ctx, c, prefix) {
 			key, _, _ := strings.Cut(label, "=")

@@ -17,10 +17,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// SignOptions are the flags that say which file is edited, and how the revision is signed.
+// SignOptions are the command-line flags for changing the policy: which policy.yaml to edit, and how to sign the new
+// revision.
 type SignOptions = cli.EditFlags
 
-// Relabel returns a policy with changed labels, or nil if there is nothing to sign.
+// Relabel is a callback that returns a copy of the given policy with changed host labels. It returns nil if there is no
+// change to sign.
 type Relabel func(*policy.Document) (*policy.Document, error)
 
 // Proposer applies a label change to the current policy, signs the result, and sends it to the brokers. It first waits
@@ -252,7 +254,8 @@ func checkPattern(doc *policy.Document, pattern string, all []Host) error {
 	return cli.Missing("pim-ssh host list", "no host matches %s", pattern)
 }
 
-// apply returns the policy with the change made to the hosts, and whether that differs from doc.
+// apply returns a copy of doc in which the given hosts have their new labels. isChanged is false if the policy needs no
+// change.
 func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy.Document, isChanged bool, err error) {
 	byHost := doc.LabelsByHost()
 	keys := map[string]string{}
@@ -283,8 +286,9 @@ func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy
 
 	next = *doc
 	next.HostLabels = nil
-	// Pins lists the host enrolments and removals that stay valid for a retired key. It remains in force without being
-	// repeated, so do not copy it into the new revision.
+	// Do not copy the Pins field into the new revision. A revision that retires an operator's key uses that field to
+	// list the key's host enrolments and removals that stay valid. The list remains in effect without being repeated in
+	// later revisions.
 	next.Pins = nil
 	for name, labels := range byHost {
 		next.HostLabels = append(next.HostLabels, policy.HostLabels{Hosts: []statement.HostName{name}, Labels: labels})

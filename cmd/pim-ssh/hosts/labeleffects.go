@@ -35,7 +35,8 @@ func (e LabelEffects) Fields() []term.Field {
 		{Label: "grants", Lines: e.Grants}, {Label: "accounts", Lines: e.Accounts}, {Label: "notes", Lines: e.Notes}}
 }
 
-// relabelled is a host before and after a revision that changes its labels.
+// relabelled holds two versions of one host: with its current labels, and with the labels that the new policy revision
+// gives it.
 type relabelled struct{ before, after broker.Host }
 
 // ReadLabelEffects returns the effects of the label changes between two revisions, if there are any. A failure to read
@@ -122,7 +123,9 @@ func describeLabelChange(before, after map[string]string) string {
 
 func labelsOrNone(labels map[string]string) string { return cmp.Or(cli.Labels(labels), "none") }
 
-// addAccounts describes how the new labels affect logins without a grant, once the host enforces the policy.
+// addAccounts adds a line for each account that starts or stops requiring a grant because of the host's new labels. It
+// also notes if personal accounts start or stop accepting only the keys in the policy. These effects apply once the
+// host is in enforce mode.
 func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) {
 	name := h.after.Name
 	old := before.GrantOnlyAccounts(name, h.before.Labels)
@@ -154,8 +157,8 @@ func accessEffects(hosts []relabelled, before, next *policy.Document, now statem
 
 	var gains, losses hostsByLine
 	for _, role := range slices.Sorted(maps.Keys(roles)) {
-		// Expanding groups is slow, so the previous host's result is reused if the same names are eligible, as they
-		// usually are.
+		// Expanding groups into users is slow. Most hosts have the same eligible users and groups as the previous host
+		// in the loop, so reuse that host's result when possible.
 		var last [2][]policy.Name
 		var gained, lost string
 		for i, h := range hosts {
@@ -216,7 +219,8 @@ func usersOf(doc *policy.Document, names []policy.Name) (users []string) {
 	return slices.Compact(users)
 }
 
-// grantEffects says which running and scheduled grants end on the hosts, and which begin to cover them.
+// grantEffects describes how the new labels affect active and scheduled grants. A grant may stop applying to a
+// relabelled host, or start applying to it.
 func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, next *policy.Document) (lines []string) {
 	const unknown = "cannot show which grants end: "
 	if !c.Oversees() {

@@ -28,25 +28,28 @@ type Host struct {
 	Pool       statement.PoolName `json:"pool,omitzero"`
 	EnrolledAt statement.Time     `json:"enrolled_at"`
 	HostKeys   []statement.Key    `json:"host_keys"`
-	Fresh      bool               `json:"fresh"` // the host is responding, and a broker saw it recently (see freshFor)
-	LastSeen   statement.Time     `json:"last_seen,omitzero"`
-	Mode       statement.Mode     `json:"mode,omitzero"`
-	Version    string             `json:"version,omitzero"`
+	// Fresh is true if the host is online: it is responding, and a broker has seen it within the freshFor interval.
+	Fresh    bool           `json:"fresh"`
+	LastSeen statement.Time `json:"last_seen,omitzero"`
+	Mode     statement.Mode `json:"mode,omitzero"`
+	Version  string         `json:"version,omitzero"`
 	// PolicyVersion is the newest policy version that the host can read, or 0 if unknown.
 	PolicyVersion int `json:"policy_version,omitzero"`
-	// Ready is true if the host has no findings and refuses nothing. In observe mode, it means ready to enforce.
+	// Ready is true if the host reports no problems and would refuse no grant. For a host in observe mode, it means
+	// that enforcement can be turned on.
 	Ready *bool `json:"ready,omitempty"`
-	// Granting is true if the host would now start a grant for any role that selects it.
+	// Granting is true if a new grant would work on the host now, whichever of the host's roles it is for.
 	Granting *bool `json:"granting,omitempty"`
-	// Checking is true until the host's doctor has run in the current mode, and while the host applies a revision.
+	// Checking is true while the host's health is not known yet. Either `pim-hostd doctor` has not run since the host
+	// entered its current mode, or the host is applying a new policy revision.
 	Checking bool `json:"checking,omitzero"`
 	// Refusals are the findings that would make the host refuse a grant, each with its fix.
 	Refusals   []hoststate.Finding `json:"refusals,omitempty"`
 	ReportedAt statement.Time      `json:"reported_at,omitzero"`
 	Count      int                 `json:"finding_count,omitzero"`
 	Findings   []string            `json:"findings,omitempty"` // set only by `host show`
-	// CeilingUntil is set if the host has reached its daily report limit. Brokers refuse most of its reports until
-	// then.
+	// CeilingUntil is set if the host has sent as many reports as it may in one day. It is the time until which brokers
+	// refuse most further reports from the host.
 	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
 	// Entries are the IDs of the host's unreviewed break-glass and console sessions.
 	Entries []string `json:"entries,omitempty"`
@@ -57,11 +60,13 @@ type Host struct {
 	// onlySigned holds the findings that are in the host's last signed report, but not in the live state that brokers
 	// show.
 	onlySigned []string
-	// stateFindings holds all findings of the host's state, so that warnings can group them by cause.
+	// stateFindings holds all problems that the host reports, as structs rather than text, so that warnings can group
+	// hosts by cause.
 	stateFindings []hoststate.Finding
 }
 
-// freshFor is how long a host counts as fresh after a broker last saw it. A healthy host is always connected.
+// freshFor is how long after its last contact with a broker a host is still shown as "fresh". It can be short, because
+// a healthy host stays connected all the time.
 const freshFor statement.Seconds = 60
 
 func listCommand(env *cli.Env) *cobra.Command {
@@ -147,8 +152,8 @@ func showCommand(env *cli.Env) *cobra.Command {
 
 func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	var fetched api.HostFilter
-	// Let the brokers apply the filter only in a large fleet. In a small one, fetch all hosts, so that we can warn if a
-	// matching host shares its address with any other host.
+	// In a small fleet, fetch all hosts and filter them here. That makes it possible to warn if a matching host shares
+	// its address with a host that does not match. In a large fleet, let the brokers filter.
 	if !wanted.isEmpty() && askIfLargeFleet(ctx, c) {
 		fetched = wanted.forBrokers()
 	}
@@ -356,7 +361,8 @@ func (h Host) Readiness(now statement.Time) []string {
 	return []string{seen, cmp.Or(string(h.Mode), "-"), cmp.Or(h.Version, "-"), h.readyText()}
 }
 
-// StaleModeAt returns when a silent host last reported its mode. It is zero if the mode is current or unknown.
+// StaleModeAt returns when an offline host last reported its mode (enforce or observe). It returns zero if the host is
+// online, or if its mode is unknown.
 func (h Host) StaleModeAt() statement.Time {
 	if h.Fresh || h.Mode == "" {
 		return 0

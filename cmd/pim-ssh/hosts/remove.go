@@ -230,11 +230,11 @@ func claimedIdentity(ctx context.Context, c *cli.Connection, found client.FoundH
 	return brokers.DroppedHost(ctx, name)
 }
 
-// removeUnverified removes a host whose enrolment this client cannot verify. The host may have left its pool, been
-// brought back by a restore, or have an invalid enrolment.
+// removeUnverified removes a host whose enrolment this client cannot verify. That happens if the host has left its
+// pool, if a restore from backup has undone its removal, or if its enrolment is invalid.
 //
-// The identity key to remove is only the brokers' claim. So removeUnverified refuses a key that belongs to another
-// enrolled host, because the removal would take effect on that host.
+// A removal names the host by its identity key, and here that key comes from the brokers, unverified. A wrong key could
+// remove a different host, so removeUnverified refuses any key that belongs to another enrolled host.
 func removeUnverified(ctx context.Context, c *cli.Connection, body statement.Removal, yes bool) error {
 	listed, err := Seen(ctx, c)
 	if err != nil {

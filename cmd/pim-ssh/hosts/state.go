@@ -120,10 +120,12 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 	return report, nil
 }
 
-// setFindings fills in h.Findings from two sources: the host's live state, which is unsigned, and its last signed
-// report. It uses the live state's findings, and completes them from the report if that list was truncated.
+// setFindings fills in h.Findings, the list of problems on the host. There are two sources: state is current but
+// unsigned, while report is signed by the host but may be older. The findings come from state. If that list was
+// truncated, it is filled up from report.
 //
-// The report's remaining findings go to h.onlySigned. Either they have been fixed since, or a broker is hiding them.
+// Any other findings in report go to h.onlySigned. Either they have been fixed since the report, or a broker is hiding
+// them.
 func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	h.Findings = nil
 	h.cures = nil
@@ -146,8 +148,8 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	}
 }
 
-// WarnOfSignedOnly warns about findings that are in a host's last signed report but missing from its live state, which
-// brokers could forge.
+// WarnOfSignedOnly warns about problems that are in a host's last signed report, but not in the current status that
+// brokers show. That status is unsigned, so a broker could be hiding the problems.
 func WarnOfSignedOnly(c *cli.Connection, h Host) {
 	if len(h.onlySigned) > 0 {
 		c.Term.Warn("the last report that %s signed has these lines, but the brokers no longer show them; if this "+
@@ -169,7 +171,8 @@ func (h Host) readyText() string {
 		return cli.Count(h.Count, "finding")
 	case h.Checking:
 		return "checking"
-	// Do not say "ready to enforce". An agent that sends no live state may be too old to have tested that.
+	// Do not say "ready to enforce" for a host that sends no live status. Its pim-hostd may be too old to test whether
+	// enforcing would work.
 	case h.Mode == statement.Observing && !h.live:
 		return "no finding"
 	case h.Mode == statement.Observing:
@@ -179,8 +182,8 @@ func (h Host) readyText() string {
 	}
 }
 
-// WarnOfRefusingHosts names the hosts that are silent or would refuse a grant now, and reports whether it printed
-// anything. It leaves out hosts that send no state.
+// WarnOfRefusingHosts warns about hosts that have stopped responding, or that would refuse a grant now. It returns true
+// if it printed a warning. Hosts for which the brokers have no live status are not checked.
 func WarnOfRefusingHosts(ctx context.Context, c *cli.Connection) bool {
 	states, err := readStates(ctx, c)
 	if err != nil {
@@ -233,8 +236,8 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 	return len(firsts) > 0
 }
 
-// WarnOfCeilings warns about hosts that have reached their daily report limit. This information comes from the brokers,
-// not from the hosts.
+// WarnOfCeilings warns about hosts that have sent as many reports as they may in one day, so that their further
+// activity is missing from the audit log. This information comes from the brokers, not from the hosts.
 func WarnOfCeilings(c *cli.Connection, all ...Host) {
 	var names []statement.HostName
 	var until statement.Time
@@ -254,7 +257,8 @@ func WarnOfCeilings(c *cli.Connection, all ...Host) {
 		"daily_budget.host in the policy")
 }
 
-// findingGroup represents the findings that share a key. It holds the first such finding, and the hosts of all of them.
+// findingGroup is a problem that one or more hosts have in common; see groupFindings. It holds the first host's finding
+// as an example, and the names of all affected hosts.
 type findingGroup struct {
 	hoststate.Finding
 	key   string

@@ -140,11 +140,11 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	return c, allowed, checkMayChangeHosts(c)
 }
 
-// checkMayChangeHosts returns an error unless the user may add and remove hosts. They must be an operator, and no
-// pending policy revision may pin one of their keys.
+// checkMayChangeHosts returns an error unless the user may add and remove hosts. The user must be an operator, and must
+// not have a key that a pending policy revision retires.
 //
-// A revision pins a key by listing the enrolments and removals that the key has signed so far. Once it takes effect,
-// clients reject all others, including any that the user would sign now.
+// Such a revision lists, in its Pins field, the enrolments and removals that the key has signed so far. Once the
+// revision takes effect, clients accept only those. They would reject any that the user signed with the key now.
 func checkMayChangeHosts(c *cli.Connection) error {
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
@@ -240,7 +240,8 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 	return files, nil
 }
 
-// completeToken fills in a token's header, expiry time and one-time key.
+// completeToken prepares a host's enrolment token for signing. It sets the header, the expiry time, and the public half
+// of private, the key that the host uses once to enrol.
 func completeToken(c *cli.Connection, body *statement.HostToken, life statement.Seconds,
 	private ed25519.PrivateKey) (err error) {
 	if body.Key, err = client.PublicKey(private); err != nil {

@@ -63,7 +63,8 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		return err
 	}
 
-	// Ignore the error: blocked keys are needed only to recognise existing tokens that no longer work.
+	// Fetch the blocked keys, to detect existing token files that were signed with one and so no longer work. That
+	// check is optional, so ignore the error.
 	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys)
 	removed := env.RemovedHosts()
 	var needed []statement.HostToken
@@ -134,7 +135,8 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	return nil
 }
 
-// checkBatchRules refuses to sign a batch of tokens that the brokers would not accept yet.
+// checkBatchRules returns an error if the brokers' rules version is too old to accept several host tokens under one
+// signature.
 func checkBatchRules(ctx context.Context, c *cli.Connection) error {
 	cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
 	if err == nil && cluster.Rules < feature.TokenBatches {

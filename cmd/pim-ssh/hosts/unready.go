@@ -38,7 +38,8 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 	}
 }
 
-// nextStep says where to fix a finding.
+// nextStep formats the suggested fix for a problem on a host. It adds where to run the fix: on that host, or on a
+// steward's workstation.
 func nextStep(verb, next string) string {
 	if command, found := strings.CutPrefix(next, "ask a steward: "); found {
 		return "on a workstation, a steward can try: " + command

@@ -36,8 +36,8 @@ func DialAgent(socket string) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoAgent, err)
 	}
-	// Hide the Close method, so that the ssh-agent library alternates between writing and reading. Otherwise, on a
-	// Windows named pipe, a pending read would block the write.
+	// Pass the connection without its Close method. The ssh-agent library then reads only after each write, instead of
+	// keeping a read pending. On a Windows named pipe, a pending read would block the write.
 	return &Agent{agent.NewClient(struct{ io.ReadWriter }{connection}), connection}, nil
 }
 
@@ -85,8 +85,8 @@ type agentSigner struct {
 
 func (s agentSigner) PublicKey() ssh.PublicKey { return s.public }
 
-// Interactive marks the signer as one that may prompt the user, because an ssh-agent does not reveal which keys need
-// confirmation.
+// Interactive is a marker method for signers that may prompt the user. All keys in an ssh-agent get the marker, because
+// there is no way to tell which of them ask for confirmation.
 func (s agentSigner) Interactive() {}
 
 // Sign signs with the algorithm that fits the key.
@@ -160,7 +160,8 @@ func (a *Agent) grantPrincipals(chain policy.Chain) (map[string]bool, error) {
 	return found, err
 }
 
-// allCertificates returns the certificates in the ssh-agent that name one principal, as all of ours do.
+// allCertificates returns the ssh-agent's certificates that have exactly one principal. Any other certificate cannot be
+// from pim-ssh.
 func (a *Agent) allCertificates() ([]*ssh.Certificate, error) {
 	listed, err := a.List()
 	if err != nil {

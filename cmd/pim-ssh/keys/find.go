@@ -44,9 +44,11 @@ type Finder struct {
 	MoreSockets func() []string
 }
 
-// Signer returns the key with which to sign a statement. If a touch is required and no key is named, it searches for
-// the user's security keys. Otherwise it prefers a plain key, because an ssh-agent also lists security keys that are
-// not plugged in, and that must not prevent a block or a revocation.
+// Signer returns the key with which to sign a message. If name is empty, it chooses among the accepted keys: a security
+// key if a touch is required, and otherwise preferably an ordinary key.
+//
+// Ordinary keys are preferred because an ssh-agent also lists security keys that are not plugged in. Choosing such a
+// key could make an urgent command fail, such as a block or a revocation.
 func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Key,
 	touch client.Touch) (ssh.Signer, error) {
 	switch {
@@ -97,8 +99,9 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 		broker.Refusef(broker.Denied, Hint, "the ssh-agent has none of the keys that the policy lists for you")
 }
 
-// withFile lets a security key in an ssh-agent fall back on its file in ~/.ssh. GNOME Keyring lists all keys in that
-// directory, including those that it cannot sign with.
+// withFile adds a fallback to a security key from an ssh-agent: if the ssh-agent fails to sign, the key's file in
+// ~/.ssh is used. This is needed for GNOME Keyring, which offers every key in ~/.ssh, even those that it cannot sign
+// with.
 func (f Finder) withFile(ctx context.Context, inAgent ssh.Signer) ssh.Signer {
 	key, _ := statement.KeyOf(inAgent.PublicKey()) // cannot fail: Agent.signers has already validated the key
 	if key.SecurityKey() {
@@ -135,8 +138,8 @@ func (f Finder) InAgent() (map[statement.Key]ssh.Signer, error) {
 	return f.withMoreAgents(signersAt(f.Socket))
 }
 
-// withMoreAgents adds the signers from MoreSockets to the first ssh-agent's result. It returns an error only if no
-// ssh-agent answered.
+// withMoreAgents adds the keys of the ssh-agents at f.MoreSockets. Its arguments, held and err, are the result of
+// listing the main ssh-agent's keys. It returns an error only if no ssh-agent answered.
 func (f Finder) withMoreAgents(held map[statement.Key]ssh.Signer, err error) (map[statement.Key]ssh.Signer, error) {
 	if f.MoreSockets == nil {
 		return held, err
@@ -190,8 +193,10 @@ func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.
 const fileHint = "copy the security key's two files into ~/.ssh from the computer that created them, or add --key FILE"
 
 // securityKeys returns a signer that tries each of the user's security keys: the default key, those in the ssh-agent,
-// and those in ~/.ssh. If a PIN is required, keys without a PIN are tried last. Otherwise, keys with a PIN are tried
-// last.
+// and those in ~/.ssh.
+//
+// The least suitable keys are tried last. Those are keys without a PIN if this signature requires one, and keys that
+// ask for a PIN if it does not.
 func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touch client.Touch) (ssh.Signer, error) {
 	keys := slices.DeleteFunc(slices.Clone(accepted), func(key statement.Key) bool { return !key.SecurityKey() })
 	if len(keys) == 0 {
@@ -217,7 +222,9 @@ func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touc
 		} else {
 			last = append(last, signer)
 		}
-		if len(keys) == 0 { // Stop once all keys are found, because searching further ssh-agents is slow.
+		// Stop once every accepted security key has been found. Another call to Find would search the additional
+		// ssh-agents, which is slow.
+		if len(keys) == 0 {
 			break
 		}
 	}

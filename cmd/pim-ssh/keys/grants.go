@@ -27,9 +27,9 @@ import (
 // Grants stores the keys and certificates of a user's grants where ssh clients find them: in the runtime directory, and
 // in the ssh-agent if it accepts them.
 //
-// pim-ssh creates a new key for each request, which is useless once the grant expires. On most machines the runtime
-// directory is in memory and is deleted at logout. If a key is lost, `pim-ssh cert` replaces it at the cost of one more
-// signature.
+// pim-ssh creates a new key for each request, and the key is useless once the grant expires. On most machines, the
+// runtime directory is in memory and is deleted at logout. If a key disappears, `pim-ssh cert` replaces it, and the
+// user only has to sign once more.
 type Grants struct {
 	*client.Client
 	Dir        func() (string, error) // returns the runtime directory, creating it if needed
@@ -112,7 +112,8 @@ func parseKey(data []byte) crypto.Signer {
 	return private
 }
 
-// SaveDossier saves a grant proof, so that `pim-ssh ssh` needs no broker while the certificate is valid.
+// SaveDossier saves a grant proof (the signed request and approvals) next to the grant's key. With it, `pim-ssh ssh`
+// needs no broker for as long as the certificate is valid.
 func (g Grants) SaveDossier(dossier broker.Dossier) error {
 	path, err := g.KeyPath(dossier.Stem())
 	if err != nil {
@@ -245,8 +246,9 @@ func (g Grants) CertificateInFile(grant broker.Grant) (certificate *ssh.Certific
 	return certificate, path
 }
 
-// fits reports whether a certificate is valid for the grant. It rejects a certificate that was issued before the role
-// gained a permission, so that a new one is fetched.
+// fits reports whether a certificate is valid for the grant, and has all the SSH permissions that the grant allows. The
+// role may have gained a permission since the certificate was issued. fits then returns false, so that the caller
+// fetches a new certificate.
 func (g Grants) fits(grant broker.Grant, certificate *ssh.Certificate) bool {
 	return g.CheckCertificate(grant, certificate, grant.Keys...) == nil &&
 		len(certificate.Extensions) > len(grant.Permit)
@@ -325,10 +327,10 @@ func (g Grants) Remove(stem broker.Stem) error {
 }
 
 // RemoveSignedOut is part of logout. It deletes the keys of grants that were requested with an SSO session, and returns
-// the grants' IDs. Call it after the client has forgotten the session.
+// the grants' IDs. Call it after the saved SSO session has been deleted.
 //
-// A user whose SSH key is in the policy is still logged in with that key, so their grants are kept. Grants of other
-// deployments are kept too.
+// It keeps the grants of a user whose SSH key is in the policy, because that user remains logged in through the key. It
+// also keeps the grants of other deployments.
 func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 	dir, err := g.Dir()
 	if err != nil {
@@ -345,11 +347,12 @@ func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 	return removed, err
 }
 
-// isSignedOut reports whether logout should delete a grant's key, judging by the grant proof that is saved next to it.
-// The proof is not verified, because logout must work even without the identity provider's keys.
+// isSignedOut reports whether logout should delete the grant key at keyPath. It finds out who requested the grant from
+// the grant proof that is saved next to the key. It does not verify the proof, because logout must work even without
+// the identity provider's signing keys.
 //
-// A pending request has no proof yet, so its owner is unknown. Its key is deleted unless a user is still logged in with
-// an SSH key that the policy lists.
+// The key of a pending request has no proof yet, so the requester is unknown. Such a key is kept only if a user remains
+// logged in through an SSH key that the policy lists.
 func (g Grants) isSignedOut(keyPath string) bool {
 	dossier, err := readDossier(keyPath + dossierSuffix)
 	if err != nil {
@@ -376,8 +379,8 @@ func (g Grants) RemoveFromAgent(stem broker.Stem) error {
 // CertificateType returns the type of the certificates for the keys that pim-ssh makes.
 func (g Grants) CertificateType() string { return g.Policy().GrantKeyType().CertificateAlgorithm() }
 
-// AgentHasOnlyGrants reports whether the ssh-agent has certificates of CertificateType, and all of them belong to
-// grants.
+// AgentHasOnlyGrants looks at the ssh-agent's certificates of the type that pim-ssh uses (see CertificateType). It
+// returns true if there is at least one, and all of them belong to pim-ssh grants.
 func (g Grants) AgentHasOnlyGrants() bool {
 	agent, err := DialAgent(g.Socket)
 	if err != nil {

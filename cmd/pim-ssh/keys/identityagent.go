@@ -43,7 +43,8 @@ func IdentityAgents(getenv func(string) string) []string {
 	return sockets
 }
 
-// identityAgentBy returns the IdentityAgent that ssh takes from these options, or "".
+// identityAgentBy runs `ssh -G` with the given options, and returns the resulting IdentityAgent setting. It returns ""
+// if there is none.
 func identityAgentBy(options ...string) string {
 	// Set a timeout, because a "Match exec" command in the user's ssh_config may hang.
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

@@ -21,8 +21,9 @@ func (f Finder) Keygen(ctx context.Context, mayAsk bool, input []byte, args ...s
 	cmd.Stderr = &complaint
 	cmd.Env = append(os.Environ(), "SSH_AUTH_SOCK=") // Hide the ssh-agent from ssh-keygen, because the caller has already tried it.
 
-	// Without a terminal, set SSH_ASKPASS_REQUIRE=force. Otherwise ssh-keygen sends the first line of its input to the
-	// device as the PIN, which uses up an attempt. If the askpass program fails or is missing, no PIN is sent.
+	// If ssh-keygen cannot prompt on a terminal, it takes the first line of its standard input as the PIN. That would
+	// use up one of the security key's PIN attempts. SSH_ASKPASS_REQUIRE=force makes it use an askpass program instead,
+	// and send no PIN if that program fails or is missing.
 	switch {
 	case !mayAsk || f.NoInput:
 		cmd.SysProcAttr = withoutTerminal() // Also detach from the terminal, because OpenSSH before 8.4 ignores SSH_ASKPASS_REQUIRE.

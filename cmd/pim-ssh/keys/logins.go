@@ -75,8 +75,8 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	now := g.Clock()
 	slices.SortFunc(saved, func(a, b client.Request) int { return Prefer(*a.Grant, *b.Grant, now) })
 	admitted := func(host statement.HostName) statement.Time {
-		// Look up when the host was first enrolled. On error the result is zero, so the loop below keeps the first
-		// grant that it found.
+		// Look up when the host was first enrolled. Ignore the error: the time is then zero, and the loop below does
+		// not replace any grant for this host.
 		known, _ := g.KnownHosts(string(host))
 		return known[host].Token.AdmittedAt()
 	}
@@ -87,9 +87,11 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 			continue
 		}
 		for name, host := range loginNames(r.Grant, g.HostsOf(*r.Grant)) {
-			// The first grant for a login normally wins. But if it was requested before the host was enrolled, it does
-			// not work there, so a newer grant replaces it. admitted is called last because it verifies the host, which
-			// is slow.
+			// The grants are sorted best first, so each ACCOUNT@HOST name normally keeps the first grant that covers
+			// it. But a grant does not work on a host that enrolled after the request, so in that case a newer grant
+			// replaces it.
+			//
+			// The call to admitted comes last in the condition, because it verifies the host, which is slow.
 			if other := logins[name]; other == nil ||
 				(other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < admitted(host)) {
 				logins[name] = r.Grant
@@ -123,8 +125,8 @@ func loginNames(grant *broker.Grant, hosts []statement.HostName) map[string]stat
 	return names
 }
 
-// Prefer orders the grants for one login: first the one that can be used soonest, then the one that lasts longest, then
-// the newest.
+// Prefer is a comparison function that sorts the best grant for a login first. The best grant is the one that can be
+// used soonest. Ties go to the grant that ends last, and then to the one that was requested last.
 func Prefer(a, b broker.Grant, now statement.Time) int {
 	return cmp.Or(cmp.Compare(max(a.From, now), max(b.From, now)), cmp.Compare(b.Until, a.Until),
 		cmp.Compare(b.Asked, a.Asked))

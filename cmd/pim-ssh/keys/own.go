@@ -16,11 +16,12 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Wanted describes the key that a user is about to have listed in the policy.
+// Wanted holds the requirements for a user's key that is about to be added to the policy. Finder.Own finds or creates
+// such a key.
 type Wanted struct {
 	Name         string                   // the key that the user chose (see Finder); "" means any
 	Touch        client.Touch             // any value except NoTouch requires a security key with that capability (touch or PIN)
-	Taken        func(statement.Key) bool // reports the keys that cannot be used; may be nil
+	Taken        func(statement.Key) bool // if not nil, any key for which this returns true is not used
 	NoPassphrase bool                     // create a key without asking for a passphrase
 }
 
@@ -30,11 +31,12 @@ type Own struct {
 	Name string // a key name (see Finder) that works from any working directory
 }
 
-// keyKinds describes three kinds of key: plain, with touch, and with PIN. files are the names to look for in ~/.ssh,
-// and options are the ssh-keygen arguments that create such a key. A new key gets the first name in files.
+// keyKinds describes three kinds of key: ordinary keys, security keys that need a touch, and security keys that need a
+// PIN. The "files" field has the names to look for in ~/.ssh, and a new key gets the first of them. The "options" field
+// has the ssh-keygen arguments that create such a key.
 //
-// A public key does not show whether it needs a PIN, so the only file listed for that kind is the one that pim-ssh
-// creates itself.
+// For keys with a PIN, only pim-ssh's own file name is listed. For any other file, the public key would not show
+// whether a PIN is needed.
 var keyKinds = map[client.Touch]struct{ files, options []string }{
 	client.NoTouch:  {[]string{"id_ed25519", "id_ecdsa", "id_rsa"}, []string{"-t", "ed25519"}},
 	client.Touched:  {[]string{"id_ed25519_sk", "id_ecdsa_sk", pinKeyFile}, []string{"-t", "ed25519-sk"}},

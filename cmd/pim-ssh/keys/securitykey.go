@@ -18,17 +18,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// securityKeys signs with the first of a user's security keys that is plugged in. It has to try each key, because a
-// device hides a PIN-protected key until it is given the PIN. It implements client.PayloadSigner.
+// securityKeys is a client.PayloadSigner that signs with the first of a user's security keys that is plugged in. The
+// only way to find that key is to try signing with each, because a device does not reveal a PIN-protected key until it
+// is given the PIN.
 type securityKeys struct {
 	ssh.Signer // the same as all[0]
 	all        []ssh.Signer
 	touch      client.Touch
 }
 
-// SignPayload tries each security key in turn until one signs, and gives up if the user enters a wrong PIN. If a PIN is
-// required, it skips keys that sign without one. If all keys do so, it returns the last signature anyway, and the
-// caller rejects it.
+// SignPayload tries each security key in turn until one signs. It gives up if the user enters a wrong PIN.
+//
+// If a PIN is required and a key signs without asking for one, SignPayload tries the next key. If every key signs
+// without a PIN, it returns the last signature anyway, and leaves it to the caller to reject it.
 func (s securityKeys) SignPayload(ctx context.Context, kind statement.Kind, payload []byte) (proof statement.Proof, err error) {
 	var failed error
 	for _, key := range s.all {
@@ -45,8 +47,11 @@ func (s securityKeys) SignPayload(ctx context.Context, kind statement.Kind, payl
 	return proof, failed
 }
 
-// requiresPIN reports whether a key file was created with verify-required. It cannot tell for an encrypted file. In
-// OpenSSH's PROTOCOL.u2f, the flags follow the file's second copy of the public key.
+// requiresPIN reports whether a security key's file was created with `ssh-keygen -O verify-required`. It returns false
+// for an encrypted file, whose flags it cannot read.
+//
+// The file contains the public key twice, and the flags are in the byte after the second copy. See OpenSSH's
+// PROTOCOL.u2f.
 func requiresPIN(file []byte, public ssh.PublicKey) bool {
 	const verifyRequired = 0x04
 	block, _ := pem.Decode(file)
@@ -71,7 +76,8 @@ type keygenSigner struct {
 // PublicKey returns the public half.
 func (k *keygenSigner) PublicKey() ssh.PublicKey { return k.public }
 
-// Sign signs raw data. This needs the ssh-agent, because ssh-keygen can only sign whole statements.
+// Sign signs raw bytes, which works only if an ssh-agent holds the key. ssh-keygen cannot be the fallback here, because
+// it signs only whole messages, in its own signature format.
 func (k *keygenSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, error) {
 	if k.inAgent != nil {
 		return k.inAgent.Sign(random, data)
@@ -80,7 +86,8 @@ func (k *keygenSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, erro
 		"the security key %s must be in an ssh-agent to sign this", k.path)
 }
 
-// SignPayload signs the exact payload with the ssh-agent or else ssh-keygen, whose signature it verifies.
+// SignPayload signs payload exactly as given. It tries the ssh-agent first. If that fails, it runs ssh-keygen, and
+// verifies the signature that ssh-keygen returns.
 func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, payload []byte) (statement.Proof, error) {
 	if k.inAgent != nil {
 		if proof, err := statement.SignPayload(kind, payload, k.inAgent); err == nil {

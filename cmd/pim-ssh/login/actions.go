@@ -28,15 +28,17 @@ const (
 // actionsPauses are the delays between retries of the token service, so that a short outage does not fail the job.
 var actionsPauses = []time.Duration{100 * time.Millisecond, time.Second, 4 * time.Second}
 
-// actionsSalt derives the salt for a CI job's login from the runner's secret bearer token. All steps of a job get the
-// same token. A later step can therefore recompute the salt, to check whether a saved login belongs to its own job.
+// actionsSalt returns the salt that is stored with a CI job's login. The salt is not random, but derived from the CI
+// runner's secret bearer token, which is the same in all steps of a job. A later step can therefore compute the salt
+// again, to check whether a saved login belongs to the same job.
 func actionsSalt(bearer string, key statement.Key) string {
 	mac := hmac.New(sha256.New, []byte(bearer))
 	mac.Write([]byte("pim-ssh-job-salt " + key))
 	return hex.EncodeToString(mac.Sum(nil)[:16])
 }
 
-// actionsToken asks the job's token service for a token with an audience.
+// actionsToken requests an OIDC token for this CI job from GitHub Actions or Forgejo. audience becomes the token's
+// "aud" claim.
 func actionsToken(ctx context.Context, getenv func(string) string, p *provider, audience string) (string, error) {
 	address := getenv(actionsURL)
 	bearer := getenv(actionsBearer)

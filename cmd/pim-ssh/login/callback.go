@@ -32,9 +32,10 @@ type callback struct {
 	// URL.
 	browserWaits bool
 
-	answers chan url.Values // the query of the provider's redirect; received only once
-	page    chan string     // the text to send to the waiting browser
-	shown   chan struct{}   // closed once the result page has been sent to the browser
+	// answers delivers the query parameters of the identity provider's redirect. Only one value is ever read from it.
+	answers chan url.Values
+	page    chan string   // the text to send to the waiting browser
+	shown   chan struct{} // closed once the result page has been sent to the browser
 	closed  chan struct{}
 }
 

@@ -72,7 +72,8 @@ func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Docu
 	if !bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte("{")) {
 		doc, err := policyfile.Read(file, data)
 		if c, notJoined := env.Offline(); err == nil && notJoined == nil && c.Policy().HasSSO() {
-			// Use the deployment's policy version, which may have older SSO rules than a new deployment would get.
+			// Check the file under the policy format version that this deployment would sign it with. That may be older
+			// than the version that a new deployment gets, and have different SSO rules.
 			doc.V = c.Chain().Next(doc, 0).V
 		}
 		return &doc, err

@@ -41,9 +41,9 @@ func checkCA(ctx context.Context, from policy.KeySource) error {
 	return nil
 }
 
-// compareKeys compares the identity provider's signing keys in the policy with those that the provider publishes. An
-// unpublished key is not an error if it verified the token, because Microsoft Entra signs with separate keys for some
-// applications.
+// compareKeys checks that the policy has the same signing keys for the identity provider as the provider publishes. A
+// key that is only in the policy is not an error if it signed the test token. Microsoft Entra, for example, signs some
+// applications' tokens with keys that are not in its usual key set.
 func (r *report) compareKeys(ctx context.Context, p *provider, t trial) {
 	var signer idtoken.Key
 	token, err := idtoken.Parse(t.head.SignIn.Token)

@@ -24,8 +24,8 @@ import (
 type browsing struct {
 	port      int // the callback port; 0 lets listen choose
 	noBrowser bool
-	// maySkip lets the user press Enter to skip the login. Ctrl-C would also kill the calling ssh, which may have
-	// another key to try.
+	// maySkip lets the user press Enter to skip the SSO login. This matters when ssh has started pim-ssh: Ctrl-C would
+	// kill ssh too, although ssh might still get in with another key.
 	maySkip bool
 	timeout statement.Seconds // 0 means defaultTimeout
 }

@@ -59,7 +59,7 @@ const algorithmCure = "configure the identity provider to sign this client's ID 
 // trial holds the data of the test login that login --check performs.
 type trial struct {
 	doc          *policy.Document
-	head         statement.Head // holds the token; Created is when the token arrived
+	head         statement.Head // head.SignIn holds the ID token, and head.Created is when it arrived
 	key          statement.Key
 	providerKeys []idtoken.Key
 	took         statement.Seconds
@@ -169,7 +169,8 @@ func (r *report) checkAddressee(entry policy.Issuer, claims idtoken.Claims, nonc
 	}
 }
 
-// maxBehind is how far in the past a new token's times may be. Some providers backdate their tokens.
+// maxBehind is how far in the past the timestamps of a newly issued token may be before that is reported as a problem.
+// Some tolerance is needed, because some identity providers backdate their tokens.
 const maxBehind statement.Seconds = 10 * 60
 
 func (r *report) checkTimes(entry policy.Issuer, claims idtoken.Claims, now statement.Time, took statement.Seconds) {
@@ -219,7 +220,8 @@ const claimCure = "add the claim's scope to scopes in the policy, configure the 
 // checkUse warns if a valid token would not give the access that the stewards probably expect.
 func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
 	entry := doc.Issuers[r.Issuer]
-	// Warn about an unusable account claim even if this user's roles do not need it, because other users' roles may.
+	// Warn if the token's claim for the Unix account name gives no usable account. Do so even if this user's roles need
+	// no personal account, because other users' roles may.
 	isWarned := slices.ContainsFunc(r.Warnings, func(w remark) bool { return w.About == "account" })
 	if entry.Account != "" && r.SignIn.Person.FromDirectory() && r.SignIn.Account == "" && !isWarned {
 		r.warning("account", accountCure, "the token's %s claim is %q, so you have no account of your own on hosts",

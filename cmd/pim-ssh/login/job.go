@@ -23,14 +23,17 @@ import (
 
 // Job is a CI job that needs a role.
 type Job struct {
-	ChainFile    string // the signed policy file; may be empty if this account has already joined
-	Role         statement.RoleName
-	Machine      statement.Person // the workload identity; by default, the one that is eligible for Role and matches the token
-	TokenCommand string           // prints the OIDC token; by default, the token comes from GitHub Actions or Forgejo
+	ChainFile string // the signed policy file; may be empty if this account has already joined
+	Role      statement.RoleName
+	// Machine names the workload identity to log in as. If it is empty, the job uses the identity that is eligible for
+	// the role and matches the job's OIDC token.
+	Machine      statement.Person
+	TokenCommand string // prints the OIDC token; by default, the token comes from GitHub Actions or Forgejo
 }
 
-// SignIn logs the job in with its own key, so that later commands under this account act as its workload identity. The
-// returned connection keeps this identity even if another job replaces the saved login.
+// SignIn logs the CI job in as its workload identity, with an SSH key that is created for the job. It saves the login,
+// so that later commands under the same OS account use it too. The returned connection keeps working as this identity,
+// even if another job overwrites the saved login.
 func (j Job) SignIn(ctx context.Context, env *cli.Env) (*cli.Connection, error) {
 	signedPolicy, err := readChainFile(j.ChainFile)
 	if err != nil {
@@ -93,7 +96,8 @@ func jobKey(c *cli.Connection, path string, machines []statement.Person) (_ clie
 	return newKey(c, path)
 }
 
-// earlierStep returns the saved login, and whether it is known to come from an earlier step of this job.
+// earlierStep returns the login that is saved on this computer. isOwn is true if an earlier step of the current CI job
+// is known to have saved it; see actionsSalt.
 func earlierStep(c *cli.Connection) (_ client.SignIn, isOwn bool) {
 	last, _ := c.LastSignIn()
 	return last, last.Salt == actionsSalt(c.Getenv(actionsBearer), last.Key)

@@ -14,8 +14,9 @@ import (
 // cancelTimeout is how long brokers have to cancel a job's requests and grants.
 const cancelTimeout = 20 * time.Second
 
-// CancelOwnRequests cancels the requests and grants of this CI job, and deletes their keys. It selects those that were
-// made with the token from Job.SignIn, plus the resumed request, if any.
+// CancelOwnRequests cancels the requests and grants of this CI job, and deletes their keys. A request belongs to the
+// job if it was made with the OIDC token from Job.SignIn. If the job took over an earlier request, the "resumed"
+// argument identifies that request, which is cancelled too.
 func CancelOwnRequests(ctx context.Context, c *cli.Connection, resumed broker.Stem) {
 	own, _ := c.LastSignIn()
 	isOwn := func(stem broker.Stem, s statement.SignIn) bool { return s == own.SignIn || stem == resumed }
@@ -26,7 +27,8 @@ func CancelOwnRequests(ctx context.Context, c *cli.Connection, resumed broker.St
 	}
 }
 
-// cancelJob cancels what any step of the running job has requested. It does nothing where it cannot tell jobs apart.
+// cancelJob cancels the requests and grants from all steps of the current CI job. It does nothing unless the saved
+// login is known to belong to this job; see earlierStep.
 func cancelJob(ctx context.Context, c *cli.Connection) {
 	if last, isOwn := earlierStep(c); isOwn {
 		cancelRequests(ctx, c, func(_ broker.Stem, s statement.SignIn) bool { return s.Salt == last.Salt })

@@ -72,8 +72,8 @@ func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
 	switch line, isAddress := cutAddress(o.file); {
 	case !isAddress:
 		return readChainFile(o.file)
-	// With recovery keys, download all revisions, not just those up to the hash. In this case the hash is that of the
-	// first revision, and the brokers listed there may no longer exist.
+	// When the user is recovering access with recovery keys, download all policy revisions instead of stopping at the
+	// given hash. That hash identifies the very first revision, whose brokers may no longer exist.
 	case len(o.recoveryKeys) > 0:
 		chain, err = policycmd.FetchAll(ctx, line.Address, line.Pin)
 	default:
@@ -85,7 +85,8 @@ func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
 	return client.FormatChainFile(chain.Export())
 }
 
-// joinByKey joins as the user whose key the policy lists.
+// joinByKey connects this computer to a deployment without SSO. The user is identified by an SSH key that the policy
+// lists.
 func joinByKey(ctx context.Context, env *cli.Env, o options, data []byte) error {
 	typed := cli.Settings{Person: o.user, Key: o.key}
 	if len(o.recoveryKeys) > 0 {
@@ -94,8 +95,8 @@ func joinByKey(ctx context.Context, env *cli.Env, o options, data []byte) error 
 
 	_, isAddress := cutAddress(o.file)
 	reporter := env
-	// Hide join's advice to compare the deployment ID. With HASH@ADDRESS, the policy has already been checked against
-	// the hash.
+	// The join function normally tells the user to compare the deployment ID with a steward's. Suppress that for a
+	// HASH@ADDRESS argument, because the policy has already been checked against the hash.
 	if isAddress {
 		reporter = env.OnlyWarnings()
 	}
@@ -150,7 +151,9 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 
 	person := found.Person
 	if s := c.SignedIn(); s != nil && person != "" && (s.Person != person || !s.Listed) {
-		err = c.ForgetSignIn() // the SSO session would take precedence over the listed key
+		// Delete the saved SSO session. Later commands would otherwise use it instead of the key that the user is
+		// joining with.
+		err = c.ForgetSignIn()
 	}
 	if err := errors.Join(err, c.Pin(), env.WriteSettings(found)); err != nil {
 		return "", err
@@ -171,26 +174,31 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 	return person, nil
 }
 
-// maySignIn reports whether joining may continue although none of the user's keys is in the policy, so that they can
-// log in with SSO later. It is false if the user gave --user or --key, or joined with a listed key before. Such a user
-// expects their key to work, and should get an error instead.
+// maySignIn reports whether a user who has no key in the policy may join anyway, and log in with SSO afterwards.
+//
+// It returns false if the user gave --user or --key, or has joined before with a key that the policy listed. Such a
+// user expects their key to work, so they should get an error instead.
 func maySignIn(env *cli.Env, doc *policy.Document, typed cli.Settings) bool {
 	before, _ := env.ReadSettings() // empty if the user has not joined yet
 	_, listed := doc.People[before.Person]
 	return !listed && typed == cli.Settings{} && doc.HasSSO()
 }
 
-// joinNewer handles a signed policy file that does not list the user. It fetches newer revisions from the brokers and
-// verifies them against the file, as any later command would. It succeeds only if the policy then lists the user or
-// lets them use SSO. In the SSO case, the returned settings name no user.
+// joinNewer is the fallback for a signed policy file that does not list the user, perhaps because the file is outdated.
+// It fetches newer revisions from the brokers, and verifies that they continue the file, as any later command would.
+//
+// It succeeds only if the updated policy lists the user, or lets them log in with SSO. For an SSO user, the Person
+// field of the returned settings is empty.
 func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *client.Client, settings cli.Settings,
 	unlisted error) (*client.Client, cli.Settings, error) {
 	known := old.Chain().Ref().Revision
 	newer, err := old.NewerChain(ctx)
 	if err != nil && maySignIn(env, old.Policy(), settings) {
-		return old, settings, nil // the next command that reaches a broker fetches the revisions
+		// Join with the file as it is. The next command that reaches a broker will fetch any newer revisions.
+		return old, settings, nil
 	}
-	// A newer policy would not fix this kind of error, so do not suggest getting one.
+	// broker.Invalid means that the user's keys could not be read, for example because no ssh-agent is running. A newer
+	// policy file would not help, so return that error without the advice below.
 	if err != nil && broker.KindOf(unlisted) == broker.Invalid {
 		return nil, settings, unlisted
 	}
@@ -235,7 +243,8 @@ func findSettings(ctx context.Context, env *cli.Env, doc *policy.Document, typed
 
 	var failed error
 	for i, candidate := range candidates {
-		// If the ssh-agent has keys of several users, do not let a file in ~/.ssh decide between them.
+		// ErrArgument can mean that the ssh-agent has keys of several users. Return that error, rather than guess the
+		// user from the key files in ~/.ssh.
 		if i > 1 && errors.Is(failed, client.ErrArgument) {
 			break
 		}
@@ -251,8 +260,9 @@ func findSettings(ctx context.Context, env *cli.Env, doc *policy.Document, typed
 
 const unlistedHint = keys.Hint + "; if you are a new user, send your public key to a steward"
 
-// findPerson determines which user is joining. A user who was named must hold one of their listed keys. Otherwise it is
-// the owner of the named key, or the only user with a key in the ssh-agent.
+// findPerson determines which user is joining. If settings names a user, it checks that one of that user's keys in the
+// policy is available. If settings names only a key, it returns the key's owner. If settings names neither, exactly one
+// user must have a key in the ssh-agent.
 func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	settings cli.Settings) (statement.Person, error) {
 	finder := env.Keys(settings.Key)

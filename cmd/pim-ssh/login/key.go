@@ -26,9 +26,12 @@ const (
 	jobKeyFile    = "job-key"
 )
 
-// chooseKey picks the key for an SSO login, and returns a SignIn with only the key set. In order of preference, it uses
-// the named key, a key that the policy lists, the previous login's key, or a key that pim-ssh creates. The previous key
-// is reused because only it can fetch certificates for the requests that it made.
+// chooseKey picks the SSH key to which an SSO login is bound, and returns a SignIn with only the key set. In order of
+// preference, it uses the key that the user named, a key that the policy lists, the previous login's key, or a key that
+// pim-ssh creates.
+//
+// Reusing the previous key keeps earlier requests usable, because only the key that made a request can fetch its
+// certificate.
 func chooseKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerName, named string) (client.SignIn, error) {
 	if named != "" {
 		return namedKey(ctx, c, named)
@@ -81,8 +84,11 @@ func fileKey(ctx context.Context, c *cli.Connection, path string) (client.SignIn
 	return client.SignIn{Key: file.Key, KeyName: file.Path}, nil
 }
 
-// listedKey finds one of the user's SSH keys that the policy lists. If this computer does not know the user yet, it
-// accepts any key in the ssh-agent whose owner has an SSO identity at the given provider. It prefers a plain key,
+// listedKey returns the user's usual SSH key. If the settings name a key, it returns that key without consulting the
+// policy.
+//
+// Otherwise it searches the ssh-agent for a key that the policy lists for the user. If the settings name no user
+// either, it accepts the key of anyone who has an SSO identity at the given provider. It prefers an ordinary key,
 // because a security key needs a touch for each signature.
 func listedKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerName) (client.SignIn, bool) {
 	if c.Settings.Key != "" {

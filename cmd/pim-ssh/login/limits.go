@@ -12,7 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// This file explains why a valid token gives less than its user expects, for both login and login --check.
+// This file warns when a valid ID token gives the user less access than they would expect, for example because it lacks
+// their groups. Both `pim-ssh login` and `pim-ssh login --check` use it.
 
 // warnOfLimits prints what a new SSO session cannot do.
 func warnOfLimits(c *cli.Connection, s *policy.SignIn, compact string) {
@@ -36,7 +37,8 @@ func (r *report) checkGroups(entry policy.Issuer, token idtoken.Claims) bool {
 	case entry.Groups == "":
 	case claims.GroupsLeftOut(entry, token):
 		r.problem("groups", groupsCure, "you are in too many groups, so the identity provider omitted the %s claim", entry.Groups)
-	// The value looks like several groups in one string. An LDAP name such as cn=dba,ou=groups does not count.
+	// The claim seems to have several groups in one string, such as "dba,ops". A value with "=" is probably a single
+	// LDAP name, such as "cn=dba,ou=groups", so it gets no warning.
 	case strings.ContainsAny(one, ",[") && !strings.Contains(one, "="):
 		r.warning("groups", groupListCure, "several groups in one string are not supported, so %q counts as one group", quoted(one))
 	case len(all) > 0 && slices.Max(all) == "" && len(token.Keys(entry.Groups)) == 0:

@@ -132,8 +132,9 @@ func (o options) run(ctx context.Context, env *cli.Env) error {
 	return cli.Usage("pim-ssh login --help", "without SSO, login needs HASH@ADDRESS, CHAINFILE or --setup")
 }
 
-// needsSSO reports whether to log in with SSO. It is false if the flags ask for a key login, or if an SSO login could
-// only fail.
+// needsSSO reports whether to log in with SSO rather than with an SSH key alone. Flags such as --no-sso and --fresh
+// take precedence. If the command line leaves the choice open, it returns true unless an SSO login is bound to fail,
+// for example because the policy has no identity provider.
 func (o options) needsSSO(ctx context.Context, env *cli.Env, signedPolicy []byte) bool {
 	if o.noSSO || o.user != "" || len(o.recoveryKeys) > 0 {
 		return false
@@ -280,9 +281,11 @@ func login(ctx context.Context, env *cli.Env, o options, signedPolicy []byte) er
 // blockTimeout is how long checkNotBlocked waits for the brokers.
 const blockTimeout = 3 * time.Second
 
-// checkNotBlocked returns an error if the brokers reject the new SSO session. It returns nil if no broker answers, in
-// which case the next command reveals any block. If the policy lists the user's key, the client falls back to that key
-// instead, and only warns.
+// checkNotBlocked makes a test call with the new SSO session, and returns an error if the brokers reject the session.
+// If no broker answers, it returns nil, and a blocked user finds out with their next command.
+//
+// A rejected session is only a warning if the policy lists the user's SSH key, because the client then falls back to
+// that key.
 func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) error {
 	if s.Key.SecurityKey() { // Skip the check, because it would need another touch of the security key.
 		return nil
@@ -307,7 +310,7 @@ func OnDemand(ctx context.Context, c *cli.Connection, need client.SignInNeed) er
 	return err
 }
 
-// signIn runs an SSO login, then verifies and saves the session. The last argument is the minimum time for which the
+// signIn runs an SSO login, then verifies and saves the session. The "least" argument is the minimum time for which the
 // session should stay valid.
 func signIn(ctx context.Context, c *cli.Connection, o options, least statement.Seconds) (*policy.SignIn, error) {
 	doc := c.Policy()
@@ -417,11 +420,16 @@ func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.I
 		cli.List(all))
 }
 
-// usualWait is how much time a login allows for approvers to answer a request.
+// usualWait is how long approvers are assumed to take to answer a request. A new SSO session should stay valid for this
+// long plus the length of the grant; see maxAge.
 const usualWait statement.Seconds = 60 * 60
 
-// maxAge returns the OIDC max_age: how long ago the user may have authenticated. The value is chosen so that the SSO
-// session outlasts the wait for approval and the longest grant. Only roles that depend on this identity provider count.
+// maxAge returns the OIDC max_age parameter. If the user last authenticated longer ago than that, the identity provider
+// makes them authenticate again.
+//
+// An SSO session's lifetime counts from that authentication. The value is chosen so that enough of the lifetime remains
+// to wait for approval and then use the longest possible grant. Only roles that depend on this identity provider are
+// considered.
 func maxAge(doc *policy.Document, issuer statement.IssuerName, least statement.Seconds) statement.Seconds {
 	for name, role := range doc.Roles {
 		if _, rests := doc.Exposure(name)[issuer]; rests {

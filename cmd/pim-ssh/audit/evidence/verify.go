@@ -44,7 +44,7 @@ type damageJSON struct {
 	Verdict verdict.Verdict `json:"verdict"`
 }
 
-// The reasons why a folder proves nothing.
+// The reasons why an evidence folder can be rejected as a whole.
 const (
 	notIntact       verdict.Code = "not-intact"       // a file was altered, removed or added
 	wrongDeployment verdict.Code = "wrong-deployment" // the folder names another deployment, so no other file was checked
@@ -249,8 +249,9 @@ func playCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// choose returns the grants and break-glass sessions that q selects. A grant selected by ID is preceded by the grants
-// that it extends, because their sessions continued under it.
+// choose returns the grants and break-glass sessions that q selects. If q has the ID of a grant that extends earlier
+// grants, those are returned too, oldest first. They are needed because a session that began under an earlier grant
+// continues under the extension.
 func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) {
 	found := slices.DeleteFunc(slices.Clone(f.Accesses), func(a *evidence.Access) bool {
 		if stem, isGrant := strings.CutPrefix(a.ID, "g-"); isGrant {
@@ -267,8 +268,8 @@ func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) 
 			found[len(found)-1].ID)
 	}
 
-	// If the selected grant extends an earlier grant, prepend that grant, and so on. Earlier grants come first in
-	// f.Accesses, so one backward pass finds them all.
+	// Follow the chain of extensions back to the original grant, and prepend each grant on the way. One backward pass
+	// is enough, because f.Accesses lists earlier grants first.
 	for _, a := range slices.Backward(f.Accesses) {
 		if q.ID != "" && found[0].Grant != nil && string(found[0].Grant.Extends) == a.ID {
 			found = slices.Insert(found, 0, a)

@@ -60,8 +60,8 @@ func (c *cast) pause(_ context.Context, d time.Duration) error {
 	return nil
 }
 
-// grow enlarges the cast, if necessary, to fit a recorded terminal of this size plus the margin and a line for the
-// cursor.
+// grow enlarges the terminal size in the asciicast file, if a recording of this size would not fit. It allows extra
+// columns for the prefix of each line (screen.Margin), and an extra row for the cursor.
 func (c *cast) grow(columns, rows int) error {
 	columns = min(columns, screen.MaxColumns) + len(screen.Margin)
 	rows = min(rows, screen.MaxRows) + 1

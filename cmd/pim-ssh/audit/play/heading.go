@@ -30,8 +30,8 @@ type heading struct {
 	recording.Begin `json:",embed"`
 
 	isOpened bool // whether the recording's Begin event has been read
-	// asRecorded is the command as the recording has it. The audit log's copy of a sudo command is quoted differently
-	// and may be truncated.
+	// asRecorded is the command line that is stored in the recording itself. For sudo, it can differ from the command
+	// in the audit log, which is quoted differently and may be truncated.
 	asRecorded string
 
 	Verdict verdict.Verdict `json:"verdict,omitzero"` // set once the recording has been read
@@ -46,8 +46,8 @@ func newHeading(a *verify.Access, rec *verify.Recording) *heading {
 	return h
 }
 
-// complete fills in the heading from the recording's first verified chunk. If the audit log also says which command
-// ran, that version is used, because the recorded user cannot have forged it.
+// complete fills in the heading from the recording's first verified chunk. If both the chunk and the audit log name the
+// command that ran, the heading uses the audit log's version, which the recorded user cannot have forged.
 func (h *heading) complete(first verify.Step) {
 	h.Service = first.Header.Service
 	h.Account = first.Header.Account
@@ -63,7 +63,8 @@ func (h *heading) complete(first verify.Step) {
 	}
 }
 
-// tellWhole adds a note with the full command to the transcript, if the audit log has only a truncated copy.
+// tellWhole shows the full command as a note in the transcript, if the heading has only the audit log's truncated
+// version.
 func (h *heading) tellWhole(t *transcript) {
 	if strings.HasSuffix(h.Command, "…") && h.asRecorded != "" && h.asRecorded != h.Command {
 		t.event(recording.Event{Kind: recording.KindNote, Data: []byte("the full command: " + h.asRecorded)})

@@ -49,8 +49,8 @@ func (v *listView) end(s state) error {
 	return nil
 }
 
-// cell returns the STATE cell. A terminal shows the verdict, while piped output keeps the state's name for backward
-// compatibility.
+// cell returns a recording's cell in the STATE column. On a terminal it shows the verdict v, such as "verified". Piped
+// output shows s, such as "sound", for backward compatibility.
 func (s state) cell(v verdict.State) term.Cell {
 	word := audit.VerdictWord(v)
 	if s == running || s == expired {

@@ -12,18 +12,19 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Limits of what Search keeps. It still verifies and counts the rest.
+// Limits on the number of results that Search returns. Results beyond the limits are still verified and counted.
 const (
-	maxMatched      = 100 // matching recordings
+	maxMatched      = 100 // maximum number of matching recordings
 	maxMatchedLines = 5   // matching lines per recording
 )
 
 // Matches is the result of searching recordings in the web UI. Its verdict covers every recording that was searched,
 // whether or not it matched.
 type Matches struct {
-	Verdict                     Verdict
-	Recordings                  []Matched // the last maxMatched recordings that match
-	Searched, Found, Incomplete int       // numbers of recordings
+	Verdict    Verdict
+	Recordings []Matched // the last maxMatched recordings that match
+	// The numbers of recordings that were searched, that matched, and that could not be searched in full.
+	Searched, Found, Incomplete int
 }
 
 // Matched is a recording whose lines or command contain the search text.
@@ -33,7 +34,8 @@ type Matched struct {
 	AllLines int
 }
 
-// Search is play --search, for the grants and break-glass sessions of an opened selection.
+// Search searches recordings for text, like `pim-ssh audit play --search`. It covers the grants and break-glass
+// sessions that s selects. The caller must have opened s.
 func Search(ctx context.Context, s *reader.Selection, identities []age.Identity, text string) (*Matches, error) {
 	if err := checkSearch(text); err != nil {
 		return nil, err

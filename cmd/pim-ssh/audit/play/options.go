@@ -30,8 +30,8 @@ type Options struct {
 
 	identityFiles []string
 	question      summary.Question
-	// errNoKey is set if a decryption key is needed but none was given. It is returned only once there is a recording
-	// to decrypt.
+	// errNoKey is set if the user gave no decryption key, and did not use --list. The error is held back until a
+	// recording actually has to be decrypted.
 	errNoKey error
 }
 
@@ -51,7 +51,8 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	audit.AddRequireCompleteFlag(cmd, &o.RequireComplete)
 }
 
-// Prepare validates the flags and reads the key files. Only the period and the ID of q are used.
+// Prepare validates the flags and reads the decryption keys. q says what the user asked to play; only its time range
+// and its ID field are used.
 func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) (err error) {
 	searches := cmd.Flags().Changed("search")
 	views := slices.DeleteFunc([]bool{o.List, o.Text, o.Cast, searches}, func(chosen bool) bool { return !chosen })

@@ -18,9 +18,10 @@ type otherKeys struct {
 	recipients []string
 }
 
-// add reports whether the remark r only means that the user gave the wrong decryption key, and counts it if so. It
-// returns false if the user has one of the keys that should decrypt the chunk. In that case the host did not encrypt
-// the chunk as the policy requires, which is a real fault.
+// add reports whether the problem r only means that the user gave the wrong decryption key, and counts it if so.
+//
+// If the user gave one of the right keys and decryption still failed, add returns false. That is a real fault, because
+// it means that the host did not encrypt the chunk as the policy requires.
 func (o *otherKeys) add(r verify.Remark, identities []age.Identity) bool {
 	isRecipient := func(identity age.Identity) bool {
 		key, is := identity.(*age.X25519Identity)

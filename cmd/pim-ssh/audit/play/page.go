@@ -30,7 +30,7 @@ const (
 	frameStep     = 50 * time.Millisecond // the shortest time between two frames
 )
 
-// Excerpt selects the part of a grant's recordings that goes into a Page.
+// Excerpt says which of a grant's recordings to show in the web UI, and which part of it.
 type Excerpt struct {
 	Identities []age.Identity
 	Recording  statement.RecordingID // if empty, all recordings are listed and none is decrypted
@@ -43,11 +43,11 @@ type Excerpt struct {
 // was built from. Treat all its strings as untrusted, even though Frames and Lines contain only visible runes.
 type Page struct {
 	Verdict    Verdict
-	Recordings []Listed // at most maxRecordings entries
+	Recordings []Listed // the selected recordings, up to maxRecordings of them
 	Unlisted   int
 
 	Frames   []Frame       // none for a recording without a terminal
-	NextFrom time.Duration // where the next page of frames starts; 0 if there is none
+	NextFrom time.Duration // value of Excerpt.From that fetches the next frames; 0 if there are no more
 	Length   time.Duration
 
 	Lines    []Line
@@ -86,8 +86,8 @@ type Line struct {
 	Text   string
 }
 
-// Read verifies the recordings of the grant or break-glass session that the opened selection names, and returns the
-// excerpt that e selects.
+// Read verifies the recordings of one grant or break-glass session, and returns the part that e asks for. s selects the
+// grant or session, and the caller must have opened it.
 func Read(ctx context.Context, s *reader.Selection, e Excerpt) (*Page, error) {
 	if e.Search != "" {
 		if err := checkSearch(e.Search); err != nil {
@@ -130,7 +130,9 @@ type pageView struct {
 	wasBlank   bool
 	lineBytes  int
 
-	buffer     *screen.Buffer // nil if the recording has no terminal, or after maxFrameBytes is reached
+	// buffer emulates the recorded terminal. It is nil if the session had no terminal, or once the frames have reached
+	// maxFrameBytes.
+	buffer     *screen.Buffer
 	shown      [][]screen.Span
 	changedAt  time.Duration // time of the first change that is not yet in a frame
 	isChanged  bool
@@ -155,7 +157,8 @@ func (v *pageView) begin(h *heading) error {
 
 func (v *pageView) event(_ context.Context, e recording.Event) error {
 	at := max(v.Length, e.At)
-	// The requested start time always gets its own frame, even if more output follows within frameStep.
+	// Output that arrives within frameStep is normally merged into one frame. As an exception, always end a frame at
+	// the requested start time, so that it shows the screen exactly as it was then.
 	from := v.want.From.Milliseconds()
 	if v.isChanged && at.Milliseconds() > from && (at-v.changedAt >= frameStep || v.Length.Milliseconds() <= from) {
 		v.addFrame("")
@@ -218,8 +221,8 @@ func (v *pageView) addFrame(remark string) {
 	}
 }
 
-// These estimates are used to limit a Page's size. Besides its text, each span or row counts as spanBytes, and each
-// frame as frameBytes.
+// The estimated overhead in bytes of each span or row, and of each frame. It is added to the length of the text when
+// checking a Page against its size limit.
 const (
 	spanBytes  = 32
 	frameBytes = 128
@@ -249,7 +252,8 @@ func (v *pageView) line(l line) {
 	}
 }
 
-// say adds a line from pim-ssh itself. A search omits these lines, since the verdict includes the remarks.
+// say adds a message from pim-ssh itself to the transcript, such as a remark about a gap. Search results leave these
+// messages out, because the remarks are also shown with the verdict.
 func (v *pageView) say(text string) {
 	if v.want.Search == "" {
 		v.addLine(v.Length, ownLine, text)
@@ -265,8 +269,8 @@ func (v *pageView) addLine(at time.Duration, margin, text string) {
 	}
 }
 
-// visible escapes unsafe characters in the same way as play does for a terminal. Tabs become spaces, and backslashes
-// are not doubled.
+// visible escapes unsafe characters for the web UI, as `pim-ssh audit play` does for a terminal. Unlike term.Escape, it
+// turns tabs into spaces and leaves backslashes unchanged.
 func visible(text string) string {
 	return strings.ReplaceAll(term.Escape(strings.ReplaceAll(text, "\t", "    ")), `\\`, `\`)
 }

@@ -44,14 +44,18 @@ func checkSearch(text string) error {
 
 // matcher searches for text, ignoring case. It also finds a match that spans the parts of a split long line.
 type matcher struct {
-	wanted string            // the search text, in lower case
-	tails  map[stream]string // for each stream, the end of the previous part of a split line
+	wanted string // the search text, in lower case
+	// Very long lines arrive in several parts. tails keeps the end of the previous part in each stream, so that a match
+	// can span two parts.
+	tails map[stream]string
 }
 
 func newMatcher(text string) matcher { return matcher{strings.ToLower(text), map[stream]string{}} }
 
-// find returns the index of the search text in the lower-cased line, or -1. If l continues a split line, find first
-// prepends the end of the previous part to l.Text.
+// find returns the index of the search text in the lower-cased l.Text, or -1.
+//
+// Very long lines arrive in several parts. To find a match that spans two parts, find first modifies l.Text by
+// prepending the end of the previous part.
 func (m matcher) find(l *line) int {
 	if !l.Gone {
 		l.Text = m.tails[l.stream] + l.Text
@@ -67,7 +71,9 @@ func (m matcher) find(l *line) int {
 // around returns the match that find reported at the given index, with some context on each side.
 func (m matcher) around(text string, at int) string {
 	if lower := strings.ToLower(text); len(lower) != len(text) {
-		text = lower // Use the lower-cased text, because the match's offset refers to it.
+		// The index "at" refers to the lower-cased text. Lower-casing changed the length, so the index may be wrong for
+		// the original.
+		text = lower
 	}
 	return strings.ToValidUTF8(text[max(0, at-excerpt):min(len(text), at+len(m.wanted)+excerpt)], "")
 }

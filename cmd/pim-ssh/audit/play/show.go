@@ -31,8 +31,8 @@ type view interface {
 	close() error
 }
 
-// state summarises one recording or all of them, and determines the exit code. Its values must stay backward
-// compatible. Unlike a verdict, it does not distinguish missing data from forged data.
+// state is the result of verifying one recording or all of them, and determines the exit code. It is coarser than
+// verdict.State: both missing and forged data give "not-sound". Its values must stay backward compatible.
 type state string
 
 const (
@@ -54,8 +54,8 @@ func (s state) with(r verify.Remark) state {
 	return s
 }
 
-// maxRepeated limits how many remarks are printed again with the final verdict. Faults have their own limit of the same
-// size, so that other remarks cannot crowd them out.
+// maxRepeated limits how many remarks are printed again after playback, with the final verdict. The first maxRepeated
+// faults are printed even beyond this limit, so that harmless remarks cannot crowd them out.
 const maxRepeated = 200
 
 // verdictJSON is the last line of -o json.
@@ -87,7 +87,7 @@ type Show struct {
 	repeated []string
 	omitted  int
 	locked   otherKeys
-	folded   int // number of notes that a search counts instead of printing
+	folded   int // number of notes about running or extended sessions, which a search counts but does not print
 }
 
 // NewShow returns a Show with the view that the options select. Call Access for each grant or break-glass session, then
@@ -114,8 +114,8 @@ func NewShow(env *cli.Env, o Options) *Show {
 func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) error {
 	if !a.IsRecorded() && len(a.Recordings) == 0 {
 		s.NotRecorded++
-		// There seems to be nothing to play, but still report any problems with the grant. If a host's report is
-		// missing, there could be a recorded sudo run that we do not know about.
+		// No recordings are known, but still add the grant's own problems to the verdict. For example, a host's report
+		// may be missing, and that report could have named a recorded sudo run.
 		s.AddReasons(a.Verdict().Reasons...)
 		return nil
 	}
@@ -124,15 +124,15 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 		s.byLabel++
 	}
 	for _, r := range a.Verdict().Reasons {
-		// The other reasons also appear as remarks, and are added when those remarks are handled below. Only
-		// HostsUnknown has no remark.
+		// Add only HostsUnknown to the verdict here. Every other kind of reason has a matching remark, and s.note adds
+		// the reason when it handles that remark below.
 		if r.Code == hostverify.HostsUnknown {
 			s.AddReasons(r)
 		}
 	}
 
-	// Collect the sessions that --recording selects, so that remarks about other sessions can be skipped below. The key
-	// "" keeps remarks that name no session.
+	// Collect the names of the sessions that --recording selects, so that remarks about other sessions can be skipped
+	// below. Include the empty name, so that remarks that are not about a particular session are kept.
 	sessions := map[string]bool{"": true, s.options.Recording: true}
 	for _, rec := range a.Recordings {
 		if !s.options.picks(rec) {
@@ -163,7 +163,9 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	h := newHeading(a, rec)
 	summed := sound
 	own := verdict.Of()
-	var early []verify.Remark // remarks before the first chunk are held back until that chunk completes the heading
+	// The heading is shown first, but needs details from the first chunk. early holds any remarks that arrive before
+	// that chunk.
+	var early []verify.Remark
 	hasBegun := false
 	begin := func() error {
 		err := s.view.begin(h)
@@ -212,7 +214,8 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	return s.view.end(summed)
 }
 
-// add merges v into the overall verdict, like Verdict.And but without copying all reasons each time.
+// add merges v into the overall verdict. It appends the reasons in place, because Verdict.And would copy all earlier
+// reasons on every call.
 func (s *Show) add(v verdict.Verdict) {
 	s.Verdict.State = verdict.Verdict{State: s.Verdict.State}.And(verdict.Verdict{State: v.State}).State
 	s.Verdict.Reasons = append(s.Verdict.Reasons, v.Reasons...)
@@ -232,7 +235,8 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 		}
 
 		switch {
-		case r.VerifiedUpTo != 0: // Print no note, because the final verdict already says that something is still open.
+		// This reason only means that the access has not ended yet. The final verdict says so, so no note is needed.
+		case r.VerifiedUpTo != 0:
 		case s.options.Search != "" && r.Code == hostverify.Running:
 			s.folded++
 		case len(s.repeated) < maxRepeated || (r.State == verdict.Failed && s.Faults <= maxRepeated):
@@ -243,7 +247,8 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 	}
 }
 
-// note adds a remark to the verdict, and saves it to be repeated at the end. In JSON mode it also prints the remark.
+// note handles a remark, which is a fault or other observation from verifying a recording. It updates the verdict, and
+// saves the remark's text for Finish to print. In JSON mode it also prints the remark at once.
 func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	v := verdict.Of(a.Reasons(r)...)
 	text := r.Text
@@ -261,7 +266,9 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 		where = fmt.Sprintf("%s, %s on %s, recording %s", where, r.Session, r.Host, shortID(r.Recording))
 	}
 	switch isLocked := s.locked.add(r, s.options.Identities); {
-	case s.options.Search != "" && isLocked: // Print no note, because the final verdict counts the chunks that could not be decrypted.
+	// The user's keys cannot decrypt this chunk. A search prints no note for each such chunk, because the final verdict
+	// gives their number.
+	case s.options.Search != "" && isLocked:
 	case s.options.Search != "" && (r.Kind == verify.Running || r.Kind == verify.Elsewhere):
 		s.folded++
 	case len(s.repeated) < maxRepeated || (r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated):
@@ -294,9 +301,10 @@ func shortGrant(id string) string {
 
 func shortID(id statement.RecordingID) string { return string(id[:min(len(id), 8)]) }
 
-// Finish repeats the remarks and prints the verdict. They go to standard error, so that filtering the output cannot
-// hide them. Its argument is the error that made the caller stop early, if any. Finish returns an error if any fault
-// was found.
+// Finish prints the collected remarks and the verdict. Both go to standard error, so that filtering the output cannot
+// hide them. It returns an error if any fault was found.
+//
+// If an error made the caller stop playback early, the caller passes it as "failed".
 func (s *Show) Finish(failed error) error {
 	if failed != nil && errors.Is(failed, s.options.errNoKey) { // without a key nothing was played, so print no verdict
 		return failed
@@ -314,7 +322,9 @@ func (s *Show) Finish(failed error) error {
 	}
 
 	if failed != nil {
-		if !errors.Is(failed, reader.ErrFailed) { // ErrFailed is itself a verdict, which the caller prints
+		// ErrFailed means that the audit log failed verification. The caller prints that as the verdict, so do not say
+		// "no verdict".
+		if !errors.Is(failed, reader.ErrFailed) {
 			s.env.Term.Warn("%sno verdict: playback stopped before everything was verified", ownLine)
 		}
 		return failed
@@ -342,12 +352,16 @@ func (s *Show) Finish(failed error) error {
 
 // Verdict is the result that play reports when it finishes.
 type Verdict struct {
-	State   verdict.State
-	Text    string // Text is the verdict as a sentence. It is empty if there is no verdict, or if Err already states it.
-	Err     error  // set if there is a fault or nothing to show
-	Notes   []string
-	Remarks []string // faults and other remarks, limited by maxRepeated; they may quote hosts and brokers
-	Omitted int      // number of remarks left out of Remarks
+	State verdict.State
+	// Text describes the result in one sentence. It is empty if there is no result, or if the error in Err already
+	// describes it.
+	Text  string
+	Err   error // set if there is a fault or nothing to show
+	Notes []string
+	// Remarks lists the faults and other observations from verification, up to the limit that maxRepeated sets. They
+	// may contain text from hosts and brokers.
+	Remarks []string
+	Omitted int // number of remarks left out of Remarks
 }
 
 const soundWord = "verified:"

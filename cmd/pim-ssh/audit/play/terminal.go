@@ -17,7 +17,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// frameTime is the shortest pause for which the player redraws the screen and sleeps. Shorter pauses accumulate.
+// frameTime is the minimum time between two redraws. The player adds up shorter pauses in the recording, and redraws
+// and sleeps only once their sum reaches frameTime.
 const frameTime = 20 * time.Millisecond
 
 // player plays recordings with their original timing. It draws a terminal session on a screen, and prints any other

@@ -45,10 +45,13 @@ func (p printer) print(margin, text string) {
 	for _, part := range parts {
 		part = margin + strings.ReplaceAll(part, `\\`, `\`) + "\r\n"
 		if len(part) > p.out.Available() {
-			p.out.Flush() // Flush before the buffer fills, so that no rune is split across two asciicast events.
+			// Flush now, or the buffer would flush itself in the middle of this line. With --cast, each write becomes
+			// an asciicast event, which must not end in the middle of a rune.
+			p.out.Flush()
 		}
 		p.out.WriteString(part)
-		// A heading quotes an untrusted command, which must not wrap into what looks like a new line from pim-ssh.
+		// When one of pim-ssh's own lines wraps, give the continuation a different prefix. The line may quote an
+		// untrusted command, which could otherwise imitate a new line from pim-ssh.
 		if margin == ownLine {
 			margin = "=  "
 		}

@@ -17,7 +17,7 @@ const (
 	output      stream = "output"
 	errorOutput stream = "error"
 	input       stream = "input"
-	note        stream = "note" // describes a file transfer, or gives a truncated command in full
+	note        stream = "note" // extra information, such as details of a file transfer or the full text of a long command
 )
 
 // line is a line of a recording. Its text may be hostile.
@@ -77,8 +77,9 @@ func (t *transcript) event(e recording.Event) {
 	}
 }
 
-// addInput splits piped input into lines without interpreting control characters. A shell does not interpret them in a
-// script either, so they must not be able to hide part of the script here.
+// addInput splits a command's piped input into lines, without interpreting control characters. The input may be a shell
+// script, in which the shell would not interpret them either. Applying a backspace here, for example, could hide part
+// of what ran.
 func (t *transcript) addInput(data []byte) {
 	for part := range bytes.Lines(data) {
 		part, isWhole := bytes.CutSuffix(part, []byte("\n"))

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// change is a change that was left behind on a host, such as a new account. If several grants were open when it was
-// made, the host reports it once for each, as that grant ends.
+// change is a change that was left behind on a host, such as a new account. A host reports changes whenever a grant
+// ends. So a change that was made during several overlapping grants is reported several times.
 type change struct {
 	At         statement.Time // when the change was first reported
 	What       string
@@ -27,8 +27,9 @@ type change struct {
 // gets a single row.
 func (p *page) addChanges() {
 	grants := map[string]*summary.Access{}
-	// Look up each grant's user and role in the hosts' reports too. p.Accesses lacks a grant that ended just before the
-	// period, but its report may still fall within the period.
+	// Take each grant's user and role from the hosts' reports, as a fallback for grants that are not in p.Accesses. A
+	// grant that ended just before the period is not in that list, but the host may have reported its changes within
+	// the period.
 	for _, row := range p.residue {
 		grants[row.Report().Grant] = &summary.Access{Person: row.Person, Role: row.Role}
 	}
@@ -59,8 +60,9 @@ func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change
 		}
 		for _, what := range describeChanges(found) {
 			key := [2]string{row.Actor, what}
-			// Overlapping grants report the same change, so merge reports with the same host and description. But if
-			// this grant began after the change was first reported, count it as a new change.
+			// A host reports the same change once for each overlapping grant, so merge reports with the same host and
+			// description. The exception is a grant that began after the first report: its report must be about a new
+			// change.
 			if c := latest[key]; c == nil || grants[report.Grant].From >= c.At {
 				latest[key] = &change{At: row.When(), What: what, Hosts: []statement.HostName{report.Host}, grants: map[string]bool{}}
 				all = append(all, latest[key])
@@ -71,9 +73,9 @@ func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change
 	return all
 }
 
-// addReport notes which grants may have made the change, using the host's report for one grant. The report says whether
-// that grant could have made it, and names other grants that were open too. Those others count as possible causes,
-// unless their own reports rule them out.
+// addReport updates the set of grants that may have caused the change, from the host's report about one grant. The
+// report says whether this grant is a possible cause. It also names the grants that were open at the same time. Each of
+// those counts as a possible cause too, unless the report about that grant rules it out.
 func (c *change) addReport(grant string, found statement.Residue) {
 	c.grants[grant] = found.Cleared == ""
 	for _, other := range found.Beside {
@@ -112,7 +114,7 @@ func describeChanges(found statement.Residue) (lines []string) {
 		if isUnchecked(f) || isPartOfAccount(f, found.Findings) {
 			continue
 		}
-		parts := strings.SplitN(f.Text, ": ", 3) // as in statement.ParseFinding
+		parts := strings.SplitN(f.Text, ": ", 3) // the text has the form "CHANGE: SUBJECT: DETAIL"; see statement.ParseFinding
 		if f.Change == "" || len(parts) < 3 {
 			lines = append(lines, f.Text)
 			continue
@@ -128,8 +130,8 @@ func describeChanges(found statement.Residue) (lines []string) {
 	return lines
 }
 
-// accountPart matches the changes that useradd and userdel make besides /etc/passwd. One of its capture groups holds
-// the account name.
+// accountPart matches the side effects of useradd and userdel: changes to the shadow files, to the account's own group,
+// and to its shell startup files. Whichever capture group matches holds the account name.
 var accountPart = text.LazyRegexp(`^(?:planted|removed): (?:/etc/g?shadow:([^:]+): |` +
 	`/etc/group:([^:]+): group, gid \d+, members ?(?:$| \()|/home/([^/]+)/[^/:]+: shell start)`)
 

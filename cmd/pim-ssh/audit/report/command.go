@@ -70,7 +70,8 @@ func (m *months) selection() reader.Selection {
 	return reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}, Late: true, NoCommands: true}
 }
 
-// read counts the period's rows, and verifies its grants.
+// read reads the audit log for the report's period. It adds each event to the report's totals, and verifies the
+// period's grants.
 func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selection) error {
 	m.Now = env.Clock()
 	progress := env.Term.Progress("reading the audit log", events.Basis().Size)

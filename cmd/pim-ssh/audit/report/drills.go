@@ -42,9 +42,9 @@ type session struct {
 	announced    *announcement
 }
 
-// isDrill reports whether a break-glass session was only a drill. The drill must have been announced, and both the
-// session's end and the drill's result must have been logged within alert.DrillLife of the session's start. Any other
-// session is treated as real.
+// isDrill reports whether a break-glass session was only a test, rather than a real emergency. The drill must have been
+// announced. It must also have finished quickly: the audit log must show the logout and the drill's result no later
+// than alert.DrillLife after the login.
 func (s *session) isDrill() bool {
 	if s == nil || s.announced == nil || s.ended == 0 || s.announced.result == 0 {
 		return false
@@ -74,7 +74,8 @@ func (m *months) noteSession(ev event.Event, row summary.Event) {
 	}
 }
 
-// announce adds a host to the drill that is under way, or to a new one.
+// announce notes that a break-glass drill was announced for a host. It adds the host to a recent drill by the same user
+// and custodians, or else starts a new drill.
 func (m *months) announce(name statement.HostName, at statement.Time, by, custodians string) {
 	i := slices.IndexFunc(m.Drills, func(d *drill) bool {
 		return d.By == by && d.Custodians == custodians && at <= d.last.Add(alert.DrillLife) && !slices.Contains(d.Hosts, name)
@@ -125,7 +126,8 @@ func (m *months) noteResult(report statement.Report, at statement.Time) {
 	}
 }
 
-// separateDrills takes the sessions of drills out of the other lists, and counts the real ones.
+// separateDrills removes the break-glass sessions that were only drills from the report's lists of incidents. It counts
+// the remaining, real sessions.
 func (m *months) separateDrills() {
 	ofDrill := map[uint64]bool{}
 	for _, one := range m.Unapproved {

@@ -17,8 +17,8 @@ import (
 type coverage struct {
 	Hosts, Complete int
 	OfLog           *lack   // gaps that affect every host; nil if there are none
-	OfHosts         []*lack // gaps by host, largest first
-	Further         int     // number of the verdict's reasons that are unrelated to these gaps
+	OfHosts         []*lack // one item for each host with gaps; the host that lacks the most comes first
+	Further         int     // how many problems verification found apart from these gaps
 	isUnchecked     bool    // archived events were lost or not read
 }
 
@@ -31,8 +31,8 @@ type lack struct {
 	size      statement.Seconds // total length of the gaps within the period
 	until     statement.Time    // end of the gaps counted so far, so that overlaps count only once
 	isUnknown bool              // whether a gap's start or end is unknown
-	// isFormer is set if the host was no longer enrolled when the period began. Its gaps can still matter, because a
-	// pool's host can enrol again without an operator.
+	// isFormer is set if the host was no longer enrolled when the period began. Missing reports from such a host can
+	// still matter, because a host in a pool can enrol again by itself, without an operator.
 	isFormer bool
 }
 

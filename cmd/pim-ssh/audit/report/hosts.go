@@ -20,17 +20,17 @@ type host struct {
 	Name     statement.HostName
 	Mode     statement.Mode
 	Reported statement.Time    // when the host reported Mode
-	Findings []string          // the problems that the host reported with its mode
+	Findings []string          // the problems in the host's latest status report
 	Observed statement.Seconds // time spent in observe mode during the period
 	Released statement.Time    // when the host last stopped enforcing in the period
 	Left     statement.Time
 	IsSilent bool
 
 	enrolled   statement.Time
-	logged     statement.Time // when the brokers logged the host's mode, by their own clock
+	logged     statement.Time // when the host's latest status report was logged, by the brokers' clock
 	concern    int            // sort key; the table lists the highest first
 	privileges []string
-	announced  *announcement // the announced drill, until the host reports its result
+	announced  *announcement // a break-glass drill that was announced for this host and has no result yet, or nil
 }
 
 // fleet groups the hosts that were enrolled during the period by their state at its end.
@@ -76,8 +76,9 @@ func (m *months) countObserved(h *host, until statement.Time) {
 	}
 }
 
-// noteFleet notes which hosts were enrolled during the period. It returns the hosts whose mode is still unknown and
-// must be looked up in earlier events.
+// noteFleet notes which hosts were enrolled during the period. It returns the hosts that enrolled before the period and
+// have not reported their mode (enforce or observe) in the events read so far. The caller must search earlier events
+// for their mode.
 func (m *months) noteFleet(f *summary.Follower) (unknown []statement.HostName) {
 	m.revision = max(m.revision, f.RevisionAt(m.until-1))
 	for name, terms := range f.Machines {
@@ -114,7 +115,9 @@ func (p *page) addHosts() {
 	for _, name := range slices.Sorted(maps.Keys(p.hosts)) {
 		h := p.hosts[name]
 		h.Name = name
-		if h.logged < h.enrolled { // the report is from an earlier machine of this name
+		// Ignore a mode that was reported before this host enrolled. It came from an earlier machine with the same
+		// name.
+		if h.logged < h.enrolled {
 			h.Mode = ""
 		}
 		h.IsSilent = h.IsSilent || h.Mode == "" || p.end().Sub(h.logged) > max(maxSilence, statement.Day)

@@ -20,17 +20,25 @@ type leaver struct {
 	LastUsed statement.Time
 	History  []incident
 
-	blocked    map[string]bool                 // by key fingerprint or identity provider name
-	subjects   map[statement.IssuerName]string // the SSO identities that the user had when they were removed
-	isRemoved  bool
-	isRestored bool     // CutOff is the time of a restore
-	cause      string   // who signed the last block, and why
-	providers  []string // identity providers covered by the last block; "" stands for SSH keys
+	// blocked says which of the user's credentials are blocked. Each map key is an SSH key's fingerprint or an identity
+	// provider's name.
+	blocked   map[string]bool
+	subjects  map[statement.IssuerName]string // the SSO identities that the user had when they were removed
+	isRemoved bool
+	// isRestored is set if a restore from backup lost the time at which access ended. CutOff then holds the time of the
+	// restore.
+	isRestored bool
+	cause      string // who signed the last block, and why
+	// providers lists the identity providers at which the last `pim-ssh block` command blocked the user. It includes ""
+	// if the command blocked SSH keys.
+	providers []string
 }
 
 // noteBlock notes that keys or an SSO identity were blocked or unblocked.
 func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
-	block := summary.Body[statement.SubjectBlock](proof) // also works for a key block, which has the same Of, Lift and Why fields
+	// Decode the message as a block of an SSO identity. This works for a block of SSH keys too, because both types have
+	// the fields Of, Lift and Why.
+	block := summary.Body[statement.SubjectBlock](proof)
 	what := "workload identity"
 	credentials := []string{string(block.Issuer)}
 	if keys := summary.Body[statement.Block](proof).Keys; len(keys) > 0 {
@@ -76,8 +84,9 @@ func (m *months) leaver(name statement.Person) *leaver {
 	return m.leavers[name]
 }
 
-// countBlock counts each run of pim-ssh block once, although a run logs one event for the keys and one for each
-// identity provider.
+// countBlock counts runs of `pim-ssh block` in m.Blocks. One run can log several events: one for the SSH keys, and one
+// for each identity provider. So an event counts as a new run only if its signer or reason differs from the last, or if
+// its provider is repeated.
 func (m *months) countBlock(l *leaver, cause, provider string) {
 	if cause != l.cause || slices.Contains(l.providers, provider) {
 		m.Blocks++
@@ -87,7 +96,8 @@ func (m *months) countBlock(l *leaver, cause, provider string) {
 	l.providers = append(l.providers, provider)
 }
 
-// noteRemovals notes the users that a revision removes from the policy, and those that it gives access again.
+// noteRemovals notes the users that the policy revision doc removes. It also notes users who had lost all access, and
+// who regain it under doc.
 func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	isListed := func(name statement.Person) bool {
 		return len(doc.People[name].Keys) > 0 || doc.Machines[name].Issuer != ""
@@ -111,9 +121,10 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	}
 }
 
-// noteRestore corrects the time at which removed users lost access, after a restore from backup. A restore logs newer
-// policy revisions again, but backdates them to the backup's last event. That time would be too early, so the time of
-// the restore is used instead.
+// noteRestore corrects the time at which removed users lost access, after a restore from backup.
+//
+// If a user was removed after the backup was taken, the restore logs that policy revision again, with the time of the
+// backup's last event. The user still had access at that time, so the report shows the time of the restore instead.
 func (m *months) noteRestore(gap verdict.Reason) {
 	for _, l := range m.leavers {
 		if l.isRemoved && l.CutOff == gap.From {
@@ -140,14 +151,17 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 		}
 	}
 	for issuer, subject := range doc.People[l.Name].Subjects {
-		if subject != "" && !l.blocked[string(issuer)] { // the user could still log in with SSO and a new key
+		// Unless the SSO identity is blocked too, the user can still log in with SSO and a new SSH key.
+		if subject != "" && !l.blocked[string(issuer)] {
 			return false
 		}
 	}
 	for _, role := range doc.Roles {
 		for _, group := range role.AskerNames() {
 			issuer, isSSO := group.Issuer()
-			if isSSO && l.subjects[issuer] != "" && !l.blocked[string(issuer)] { // a removed user may still be in this group
+			// A user who was removed from the policy may still be eligible through this SSO group, unless their SSO
+			// identity is blocked.
+			if isSSO && l.subjects[issuer] != "" && !l.blocked[string(issuer)] {
 				return false
 			}
 		}
@@ -155,8 +169,10 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
 }
 
-// When returns the date on which the user lost all access, or "no". It adds "or earlier" in two cases: a restore has
-// lost the exact time, or the user was removed in the period but may already have been blocked before it.
+// When returns the date on which the user lost all access, or "no" if they still have some.
+//
+// It appends "or earlier" if the date is only an upper bound. That happens if a restore from backup lost the exact
+// time. It also happens if a removed user may already have been blocked before the report's period.
 func (l *leaver) When() string {
 	switch {
 	case l.CutOff == 0 && l.isRemoved:

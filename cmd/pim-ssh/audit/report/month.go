@@ -12,8 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/audit"
 )
 
-// leadIn is how much of the audit log before the period is also read, to find the requests behind the period's first
-// grants and the hosts' latest reports.
+// leadIn is how long before the report's period to start reading the audit log. The earlier events provide the requests
+// that led to the period's first grants, and each host's latest reports.
 const leadIn = 2 * statement.Day
 
 // months accumulates the data for a report's period, which is one month or one quarter.
@@ -23,24 +23,28 @@ type months struct {
 	since, until statement.Time
 	Now          statement.Time
 	chain        policy.Chain
-	revision     uint64         // the newest policy revision that an event has named
-	adopted      statement.Time // when the period's latest revision was adopted
+	revision     uint64         // number of the newest policy revision that the events so far refer to
+	adopted      statement.Time // when the policy last changed within the period; zero if it has not
 
-	Events      int // number of events, counting each report in a batch separately
-	Ran         int
-	Summed      int // how many of the sudo runs in Ran were logged without commands, because they exceeded a daily budget
+	Events int // number of events, counting each report in a batch separately
+	Ran    int
+	// Summed counts the sudo runs that hosts reported only as totals, without their commands, because a daily limit on
+	// reports was exceeded. They are included in Ran.
+	Summed      int
 	Emergencies int
 	Sessions    int // break-glass and console sessions, excluding drills
-	Outside     int // sessions that were logged in the period, but that their hosts date outside it
-	Blocks      int
-	Adoptions   int // policy revisions adopted
-	Unchecked   int // how many checks for changes left behind were incomplete
-	Last        statement.Time
+	// Outside counts the break-glass and console sessions that were logged during the period, but that began outside it
+	// according to the host's clock.
+	Outside   int
+	Blocks    int
+	Adoptions int // policy revisions adopted
+	Unchecked int // how often a host could not fully check what a grant had left behind
+	Last      statement.Time
 
 	ByProvider     []statement.Person // the eligible directory groups and workload identities
 	WereRoot       []statement.Person
 	UnapprovedRoot []statement.Person
-	Unapproved     []*incident // emergency grants and sessions
+	Unapproved     []*incident // emergency grants, break-glass sessions and console sessions
 	Drills         []*drill
 	Reviews        []*incident
 	Revisions      []revision
@@ -50,9 +54,10 @@ type months struct {
 	Verdict        verdict.Verdict
 	Shown          audit.PageVerdict
 
-	roles     map[statement.RoleName]*roleCounts
-	requests  map[broker.RequestID]*request // each request is kept until its grant opens
-	incidents map[string]*incident          // by grant or session ID, which reviews refer to
+	roles    map[statement.RoleName]*roleCounts
+	requests map[broker.RequestID]*request // each request is kept until its grant opens
+	// incidents indexes the Unapproved list by grant or session ID, so that a review can be matched to its incident.
+	incidents map[string]*incident
 	commands  map[string]int
 	hosts     map[statement.HostName]*host
 	leavers   map[statement.Person]*leaver
@@ -109,7 +114,8 @@ func (m *months) end() statement.Time { return min(m.until-1, max(m.Now, m.Last)
 
 func (m *months) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
 
-// closeDays fills in standingByDay with the current number of standing privileges, up to but excluding the given day.
+// closeDays extends standingByDay to cover all days before the given day. Each added day gets the current number of
+// standing privileges.
 func (m *months) closeDays(day int) {
 	for len(m.standingByDay) < day {
 		sum := 0
@@ -137,7 +143,9 @@ func (m *months) add(ev event.Event, row summary.Event) {
 	if m.includes(row.When()) {
 		m.countUse(row)
 	}
-	if m.includes(row.At) || m.includes(row.When()) { // check both times, so that a wrong host clock cannot hide a session or a change
+	// row.At is the brokers' time, and row.When() is the host's. Accept either, so that a wrong host clock cannot hide
+	// a session or a change.
+	if m.includes(row.At) || m.includes(row.When()) {
 		m.noteSession(ev, row)
 		if row.Report().What == statement.ResidueFound {
 			m.residue = append(m.residue, row)

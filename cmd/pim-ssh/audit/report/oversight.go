@@ -48,7 +48,8 @@ func (m *months) noteOversight(ev event.Event, row summary.Event) {
 	}
 }
 
-// noteReview notes a review of the grant or session with the given ID. The ID is empty for a review of eligibility.
+// noteReview adds a review to the report, and marks the grant or session with the given ID as reviewed. id is empty if
+// the review was about who is eligible for roles.
 func (m *months) noteReview(row summary.Event, id, subject string) {
 	review := &incident{At: row.At, Who: row.Actor, Where: summary.Some(row.Scope(), ", "), What: subject + ": " + row.Why}
 	if one := m.incidents[id]; one != nil {
@@ -65,14 +66,16 @@ func describeReviewer(reviewer statement.Person, holders []statement.Person) str
 	return string(reviewer)
 }
 
-// addAccess adds a grant or session, with the approvals and the review that were logged outside the period.
+// addAccess adds a grant or session to the report. It also takes the approvers and the reviewer from a, because they
+// may have acted outside the report's period.
 func (m *months) addAccess(a *summary.Access) {
 	m.Accesses = append(m.Accesses, a)
 	if a.Kind == summary.ByGrant {
 		u := m.useOf(a.Person, a.Role)
 		u.Approvers = appendNew(u.Approvers, a.Approvers...)
 	}
-	// Compare the event index too, because a reinstalled host reuses session IDs.
+	// A reinstalled host reuses session IDs. To be sure that this is the same session, also compare the index of its
+	// first event in the audit log.
 	if one := m.incidents[a.ID]; one != nil && (one.session == nil || one.session.index == a.Events[0]) {
 		one.ReviewedBy = describeReviewer(a.ReviewedBy, a.People())
 	}
@@ -105,12 +108,14 @@ func (m *months) adopt(e *event.PolicyAdopted) revision {
 	return r
 }
 
-// signersOf names the signers of revision doc. The first argument is the previous revision, or nil if there is none.
+// signersOf returns the names of those who signed the policy revision doc. The "before" argument is the previous
+// revision, or nil if doc is the first.
 func signersOf(before, doc *policy.Document, proof statement.Proof) string {
 	if before == nil {
 		before = doc
 	}
-	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // if a signature is invalid, nobody is named for it
+	// Ignore the error. If a signature is invalid, signers is empty and the report names nobody.
+	signers, _ := statement.OpenPayload(statement.KindPolicy, proof)
 	signed, _ := before.Signatures(doc, signers)
 	names := text.Join(signed.Stewards, ", ")
 	if len(signed.Custodians) > 0 {

@@ -225,7 +225,8 @@ func (p *page) Admins() []standing.Admins { return standing.PermanentAdmins(p.po
 // Busiest returns the number of grants in the busiest hour of the day.
 func (r *roleCounts) Busiest() int { return slices.Max(r.Hours[:]) }
 
-// Wait returns a percentile of the time from request to grant, by the nearest rank.
+// Wait returns a percentile of the time that users waited from request to grant. For example, Wait(50) is the median.
+// It uses the nearest-rank method.
 func (r *roleCounts) Wait(percentile int) statement.Seconds {
 	if len(r.waits) == 0 {
 		return 0

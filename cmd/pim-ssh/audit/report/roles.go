@@ -24,14 +24,17 @@ type roleCounts struct {
 	Name                     statement.RoleName
 	Grants, Approved, Denied int
 	Hours                    [24]int
-	Rules                    []string // the access and required approvals, for each version of the role
-	CouldApprove             []statement.Person
+	// Rules has a description of each version of the role in the period: the access that it gave, and the approvals
+	// that it required.
+	Rules        []string
+	CouldApprove []statement.Person
 
 	givesRoot bool
 	lastRule  string
-	eligible  map[statement.Person]statement.Time // end of eligibility, by user, directory group or workload identity
-	uses      map[statement.Person]*use
-	waits     []statement.Seconds
+	// eligible maps each eligible user, directory group or workload identity to the time when its eligibility ends.
+	eligible map[statement.Person]statement.Time
+	uses     map[statement.Person]*use
+	waits    []statement.Seconds
 }
 
 // use is one user's use of one role.
@@ -72,8 +75,8 @@ func appendNew[T comparable](list []T, values ...T) []T {
 	return list
 }
 
-// noteEligible notes who was eligible for each role under the policy revision doc. It covers the time from the
-// revision's adoption, or from the start of the period if that is later, up to until.
+// noteEligible notes who was eligible for each role while the policy revision doc was in effect. It considers only the
+// time between the start of the report's period and the "until" argument.
 func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 	for name, role := range doc.Roles {
 		r := m.role(name)
@@ -135,8 +138,8 @@ func (m *months) followRequests(ev event.Event, row summary.Event) {
 	case *event.RequestFiled:
 		m.requests[e.Request] = &request{at: row.At, why: row.Why}
 		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
-	// Count everyone who decided as an approver. A denial does no harm here, because the list is used only if the
-	// request becomes a grant.
+	// Add the user to the request's approvers, without checking whether they approved or denied it. That is harmless,
+	// because the list is used only if the request becomes a grant.
 	case *event.DecisionFiled:
 		filed := getOrAdd(m.requests, e.Request)
 		filed.approvers = append(filed.approvers, e.Person)
@@ -185,7 +188,7 @@ func (m *months) countGrant(g broker.Grant, row summary.Event) {
 	}
 }
 
-// countUse counts sudo runs, and notes when each user last started something.
+// countUse counts sudo runs, and notes when each user last opened a session or ran a sudo command.
 func (m *months) countUse(row summary.Event) {
 	runs := 0
 	switch report := row.Report(); report.What {
@@ -210,8 +213,8 @@ func (m *months) countUse(row summary.Event) {
 		return
 	}
 	m.useOf(row.Person, row.Role).Ran += runs
-	// Update the time of the user's last activity, unless this report only gives totals. Such a report is dated later
-	// than the sudo runs that it counts.
+	// Update the time of the user's last activity. Skip a report that only gives a total number of sudo runs, because
+	// its time is later than the runs themselves.
 	if row.Report().What != statement.ReportsSummed {
 		m.lastUsed[row.Person] = max(m.lastUsed[row.Person], row.When())
 	}

@@ -25,8 +25,8 @@ type privilege struct {
 	Kind    hostprivileges.Kind `json:"kind"`
 	Subject string              `json:"subject"`
 	Detail  string              `json:"detail"`
-	// Since is the date when the privilege began. If Seen is set, it is only the date when the host first noticed the
-	// privilege.
+	// Since is the date when the privilege began. If the Seen field is true, the real date is unknown, and Since is
+	// when the host first noticed the privilege.
 	Since      string         `json:"since,omitzero"`
 	Seen       bool           `json:"seen,omitzero"`
 	Used       string         `json:"used,omitzero"` // date of last use
@@ -45,9 +45,11 @@ func maxReportAge(doc *policy.Document) statement.Seconds {
 	return min(max(silence, statement.Day+3600), 2*statement.Day)
 }
 
-// parsePrivilege parses one privilege from a host's report. The host marks a privilege as void if enforcing disables
-// it, so the mark counts only while the host is enforcing. It never counts for a sudo rule in /run/pim-ssh, because
-// pim-ssh keeps the active rules of grants there.
+// parsePrivilege parses one privilege from a host's report.
+//
+// The host marks a privilege as "void" if it has no effect in enforce mode. The mark is ignored unless the host really
+// is in that mode. It is also ignored for a sudo rule in /run/pim-ssh, because that directory holds the rules of active
+// grants, which do have an effect.
 func parsePrivilege(item string, mode statement.Mode) privilege {
 	read := hostprivileges.ParseItem(item)
 	return privilege{Kind: read.Kind, Subject: read.Subject, Detail: read.MarkedDetail(), Since: dayOf(read.Since),
@@ -186,8 +188,8 @@ func (s reported) printGaps(c *cli.Connection) {
 func (s reported) check() error {
 	n := 0
 	for _, p := range s.privileges {
-		// A cloud provider's agent can run commands as root, but the cloud's permissions control who may use it. Do not
-		// count it if the admin has accepted it in host.yaml.
+		// Do not count a cloud provider's agent that is in the "accept" list of host.yaml. Such an agent can run
+		// commands as root, but the provider's own permissions control who may use it.
 		if p.counts() && p.Kind != hostprivileges.KindAcceptedAgent {
 			n++
 		}
@@ -199,9 +201,11 @@ func (s reported) check() error {
 		cli.Count(len(s.gaps), "host"))
 }
 
-// replacement returns a request command that could replace a standing privilege, or "" if there is none. The role must
-// cover the host, give the same access, and not be an emergency role. If the privilege's holders are known, one of them
-// must be eligible for it.
+// replacement suggests a `pim-ssh request` command that users could run instead of keeping a standing privilege. It
+// returns "" if no role fits.
+//
+// A role fits if it covers the host, gives the same access, and is not an emergency role. If it is known which users
+// have the privilege, at least one of them must also be eligible for the role.
 func replacement(doc *policy.Document, host statement.HostName, labels map[string]string, p privilege) string {
 	people := holders(doc, p)
 	var fitting []string
@@ -223,7 +227,7 @@ func replacement(doc *policy.Document, host statement.HostName, labels map[strin
 	return slices.Min(fitting)
 }
 
-// holders returns the users whose account or key the privilege names.
+// holders returns the users who have the privilege p, through either their personal account or one of their SSH keys.
 func holders(doc *policy.Document, p privilege) []statement.Person {
 	var people []statement.Person
 	for name, person := range doc.People {

@@ -25,7 +25,7 @@ type exception string
 
 // All the ways in which a role can be granted without approval.
 const (
-	exceptionActive     exception = "active"     // the stewards approved the role in advance for some users
+	exceptionActive     exception = "active"     // the role's "active" setting approves some users in advance
 	exceptionUnapproved exception = "unapproved" // every eligible user gets the role without approval
 	exceptionEmergency  exception = "emergency"  // granted without approval, but reviewed afterwards
 )
@@ -206,8 +206,8 @@ func hostsText(role policy.Role, e policy.Eligibility) string {
 	return policyfile.ShortSelector(*e.Hosts)
 }
 
-// The values of standingJSON.Signed. They must stay backward compatible, so any other wording appears only on a
-// terminal.
+// The values of standingJSON.Signed. Do not reword them, because JSON and piped output must stay backward compatible.
+// To change what a terminal shows, add to signedOnTerminal.
 const (
 	signedWithAnyKey = "any key"
 	signedWithTouch  = "security key, touched"
@@ -231,8 +231,8 @@ func signedBy(role policy.Role) string {
 	return signedWithAnyKey
 }
 
-// withWorkloads returns the text of the SIGNED BY column for the given names. Users need the credential that forUsers
-// describes, while workload identities need only their token.
+// withWorkloads returns the text of the SIGNED BY column, which says what credential a request needs. forUsers is the
+// text for human users. Workload identities need only their token, so the text is adjusted if "who" includes any.
 func withWorkloads(doc *policy.Document, who []policy.Name, forUsers string) string {
 	workloads := 0
 	for _, name := range who {

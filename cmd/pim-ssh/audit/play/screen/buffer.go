@@ -99,8 +99,8 @@ func (s style) classes() string {
 	return strings.Join(words, " ")
 }
 
-// nearest returns the closest of the 16 basic colours to a style's colour parameters. If params is empty, it returns
-// its second argument.
+// nearest maps a colour, given as escape sequence parameters such as "38;5;208", to the closest of the 16 basic
+// colours. If params is empty, it returns the default colour in the "none" argument.
 func nearest(params string, none int) int {
 	var n []int
 	for param := range strings.FieldsFuncSeq(params, func(r rune) bool { return r == ';' }) {

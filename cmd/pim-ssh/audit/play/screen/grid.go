@@ -41,7 +41,7 @@ type grid struct {
 	finish      func(row) // called with each row that leaves the main screen
 }
 
-// reset emits the screen's rows through s.finish, and then empties the screen.
+// reset empties the screen and sets its size. It first passes the existing rows to the s.finish callback.
 func (s *grid) reset(columns, rows int) {
 	if s.main != nil {
 		s.finishRows(s.main)

@@ -7,15 +7,17 @@ import (
 
 // Line is a line of text. It has visible runes and tabs only.
 type Line struct {
-	Text   string
-	Gone   bool // the text was overwritten or erased, or was inside an invisible escape sequence
-	Broken bool // the line was too long, and continues in the next Line that is not marked Gone
+	Text string
+	Gone bool // the text was overwritten or erased, or was inside an invisible escape sequence
+	// Broken is set if the line was split because it was too long. The rest follows in the next Line whose Gone field
+	// is false.
+	Broken bool
 }
 
 // Limits in runes.
 const (
 	maxLine = 16 << 10
-	context = 256 // how much surrounding text is emitted on each side of overwritten text
+	context = 256 // when overwritten text is emitted, how many runes before and after it are included
 )
 
 // Lines converts a program's terminal output into the text that a user would have seen. Before text is overwritten or
@@ -73,8 +75,8 @@ func (l *Lines) print(r rune) {
 	l.until = max(l.until, l.at)
 }
 
-// save is called before the given range of the line changes. If the range has text that has not been emitted yet, save
-// emits the line, marked Gone.
+// save preserves text that is about to be overwritten or erased. If l.text[from:until] has text that has not been
+// emitted yet, save emits it with its surroundings, as a Line with Gone set.
 func (l *Lines) save(from, until int) {
 	from = max(from, l.from)
 	until = min(until, l.until, len(l.text))

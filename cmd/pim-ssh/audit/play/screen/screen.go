@@ -73,9 +73,11 @@ func (s *Screen) Flush() error {
 	return s.Draw()
 }
 
-// replace overwrites the previously drawn lines with the finished lines and then the given live lines. It turns off
-// line wrapping while it writes: if the terminal considered a line wider than we do, the overflow would appear without
-// a margin.
+// replace redraws the output. It overwrites the lines in s.drawn with s.finished, followed by live, the lines that may
+// still change.
+//
+// It turns off the terminal's line wrapping while it writes. The terminal may consider a line wider than we do, and the
+// wrapped part would then lack the Margin prefix.
 func (s *Screen) replace(live []string) {
 	lines := append(s.finished, live...)
 	same := 0
@@ -104,7 +106,7 @@ func (s *Screen) replace(live []string) {
 	}
 }
 
-// linesOf returns a row as lines that fit beside the margin.
+// linesOf renders a row as text. It wraps the row so that each line, with the Margin prefix, fits the real terminal.
 func (s *Screen) linesOf(r row) (lines []string) {
 	columns, _ := s.size()
 	var b strings.Builder

@@ -9,7 +9,9 @@ import (
 // style is how a cell looks. Its strings are SGR parameters (ESC [ m) that are rebuilt from parsed numbers, never
 // copied from a recording.
 type style struct {
-	attributes             uint16 // bit n is SGR n: bold (1), faint, italic, underlined, reversed (7), struck (9)
+	// attributes is a bit set. Bit n is set if the attribute ESC [ n m is on: 1 is bold, 2 faint, 3 italic, 4
+	// underlined, 7 reversed and 9 struck through.
+	attributes             uint16
 	foreground, background string
 }
 
