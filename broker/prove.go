@@ -15,14 +15,15 @@ import (
 //   - Every signature is valid, and the requester's and approvers' keys belong to them (Identify).
 //   - The requester is eligible, and the request meets the role's requirements.
 //   - A quorum of distinct, current approvers approved exactly this request. The requester is never one of them.
-//   - The proof contains no denial, and is not marked as ended. A broker can withhold either.
+//   - The proof contains no denial, and is not marked as ended. However, a broker could leave out a denial or
+//     that mark.
 //
-// It computes the hosts, keys and window from those messages. If one of them names a newer policy revision than c has,
-// the error's kind is Unavailable: fetch that revision and try again.
+// Prove computes the grant's hosts, keys and window from the signed messages. If a message names a newer policy
+// revision than c has, the error's kind is Unavailable: fetch that revision and try again.
 //
-// The window ends no later than the SSO sessions with which the request and the valid approvals were signed. A further
-// message or policy revision can only make it end earlier. The one exception is when a surplus approval becomes
-// invalid: the window is then computed from the remaining approvals.
+// If the request or a valid approval was signed in an SSO session, the grant ends no later than that session. A later
+// message or policy revision can only shorten the grant, with one exception. If there were more approvals than needed
+// and one becomes invalid, the window is computed from the remaining approvals, and may then end later.
 //
 // Prove is the only function that makes a Grant. Hosts call it for each grant proof, brokers before a grant opens, and
 // auditors when they replay the audit log. Grant.On and Grant.LiveOn then check the host and the clock.
@@ -37,7 +38,7 @@ func Prove(c policy.Chain, d Dossier) (Grant, error) {
 	return checked.grant(c.As(checked.Request.SignedIn), d.Certificates)
 }
 
-// SignedRequest is a request whose signature was verified and whose signer's key is the requester's.
+// SignedRequest is a verified request: its signature is valid, and the signing key belongs to the requester.
 type SignedRequest struct {
 	statement.Request
 	Hash     statement.Hash
@@ -59,8 +60,8 @@ type CheckedDossier struct {
 // CheckDossier is the first half of Prove: it verifies the request and the decisions, but accepts an incomplete quorum.
 // Brokers use it to find out what a pending request still needs. Its result gives no access.
 func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
-	// Clear any SSO login that the caller attached to the chain. Each message must be authenticated by its own token,
-	// never by another message's.
+	// Remove any SSO login that the caller applied with Chain.As. The request and each approval must be authenticated
+	// by their own SSO tokens, so a login from some other message must not count.
 	c = c.As(nil)
 	if d.Ended != nil {
 		return CheckedDossier{}, Refuse(Denied, "request-ended", d.Stem().Request(), d.Ended.How, d.Ended.At)
@@ -147,8 +148,9 @@ func openRequest(c policy.Chain, p statement.Proof) (SignedRequest, error) {
 	return SignedRequest{Request: body, Hash: o.Hash, Signer: claims.TrustedSigner(o, signIn), SignedIn: signIn}, nil
 }
 
-// CheckEligible returns the requested role, or an error if this policy does not let the user request it. It does not
-// check an eligibility's dates and hosts: Prove and LiveOn do, once the window is known.
+// CheckEligible returns the requested role, or an error if this policy does not let the user request it. A user may be
+// eligible only for certain dates or hosts, which is not checked here. Prove and Grant.LiveOn check that once the
+// grant's start and end are known.
 func CheckEligible(doc *policy.Document, req SignedRequest) (policy.Role, error) {
 	role, known := doc.Roles[req.Role]
 	if !known {
@@ -186,8 +188,8 @@ func longestSince(c policy.Chain, req SignedRequest) (statement.Seconds, error) 
 	return longest, nil
 }
 
-// grant computes the grant once the request has enough approvals. The caller must have applied the requester's SSO
-// login to c, with Chain.As.
+// grant builds the Grant for a request that has enough approvals. The chain c must include the requester's SSO login,
+// as in c.As(d.Request.SignedIn).
 func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (Grant, error) {
 	doc := c.Current()
 	req := d.Request
@@ -297,5 +299,6 @@ func (g *Grant) addKey(c policy.Chain, req SignedRequest, p statement.Proof) err
 	return nil
 }
 
-// MaxCertificates limits the messages in a grant proof that add a key.
+// MaxCertificates is the maximum number of signed messages in a grant proof that ask for a certificate for another SSH
+// key.
 const MaxCertificates = 32

@@ -59,17 +59,18 @@ type Tally struct {
 	role        statement.RoleName
 	requester   statement.Person
 	requestedAt statement.Time
-	parts       []policy.Part // the parts of the quorum; empty when no approval is needed
+	parts       []policy.Part // the required approvals, such as "2 from sre"; empty if none are needed
 	approvals   []Approval    // the approvals of current approvers, earliest first
-	ignored     error         // why the last ignored approval did not count; shown by QuorumError
+	ignored     error         // if any approvals were not counted, the reason for the last one; see QuorumError
 	hosts       []statement.HostName
-	allHosts    bool              // the request names labels, and no approver named hosts
+	allHosts    bool              // true if the request selects hosts by label, and no approver has limited the hosts
 	duration    statement.Seconds // the shortest duration that the requester or an approver named
 	newest      statement.Time    // when the newest decision was created
 }
 
-// approversAt returns the distinct users whose approvals are valid at a given time. A user whom the identity provider
-// has renamed appears only under the first name, and so cannot approve twice.
+// approversAt returns the users whose approvals are valid at a given time, each only once. It also compares SSO
+// subjects, so a user cannot count twice by approving again after being renamed at the identity provider. Such a user
+// appears under the name in their first approval.
 func (t Tally) approversAt(at statement.Time) []statement.Person {
 	var users []statement.Person
 	var logins []*policy.SignIn
@@ -101,9 +102,9 @@ func (t Tally) firstSSOExpiry(req SignedRequest) statement.Time {
 	return end
 }
 
-// approvesPart returns a predicate that says whether a user's approval counts towards one part of the quorum. The
-// approval must be valid at the given time. The user must also have been allowed to approve for that part when they
-// signed, which matters for fallback approvers.
+// approvesPart returns a function that reports whether a user's approval counts towards one part of the quorum, such as
+// "2 from sre". The approval must be valid at the given time. A fallback approver's approval counts only if the request
+// had already waited long enough when they signed.
 func (t Tally) approvesPart(at statement.Time) func(statement.Person, policy.Part) bool {
 	return func(person statement.Person, part policy.Part) bool {
 		return slices.ContainsFunc(t.approvals, func(a Approval) bool {
@@ -116,8 +117,11 @@ func (t Tally) approvesPart(at statement.Time) func(statement.Person, policy.Par
 	}
 }
 
-// fewestMissing returns the lowest number of approvals that were missing at any time, and the earliest such time. It
-// tries the time of each approval, because one approval may expire before the next is signed.
+// fewestMissing finds the time at which the request first came closest to having enough approvals. It returns how many
+// were still missing then, and that time.
+//
+// Simply counting all approvals would be wrong, because one may expire before the next is signed. So it counts those
+// that were valid at the time of each approval.
 func (t Tally) fewestMissing() (missing int, at statement.Time) {
 	missing = policy.Slots(t.parts)
 	for _, a := range t.approvals {
@@ -153,8 +157,8 @@ func (t Tally) QuorumError() error {
 	return Refuse(Denied, "approvals-missing", t.Missing())
 }
 
-// TallyApprovals counts approvals that the caller has already verified. The caller must have applied the requester's
-// SSO login to doc, with Document.As.
+// TallyApprovals counts approvals that the caller has already verified. If the requester logged in with SSO, doc must
+// be the result of Document.As for that login.
 func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role, filed []Approval) Tally {
 	t := Tally{doc: doc, role: r.Role, requester: r.Person, requestedAt: r.Created, parts: role.Quorum()}
 	if doc.Preapproved(r) {
@@ -167,8 +171,9 @@ func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role,
 // tallyDecisions verifies and counts the approvals and denials of a request. An approval counts towards the quorum only
 // if its signer is still an approver.
 //
-// Restrictions apply no matter who signed them, because they can only take access away. A denial invalidates the whole
-// grant proof, and an approval may reduce the hosts or the duration.
+// Restrictions in a decision apply no matter who signed it, which is safe because they can only take access away. So
+// any denial invalidates the whole grant proof, and even an approval that does not count may reduce the hosts or the
+// duration.
 func tallyDecisions(c policy.Chain, req SignedRequest, role policy.Role, decisions []statement.Proof) (Tally, error) {
 	t := TallyApprovals(c.Current().As(req.SignedIn), req.Request, role, nil)
 	t.hosts = slices.Clone(req.Hosts)
@@ -272,11 +277,11 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 	return mfa.CheckMessage(role.Factors.Approve, o)
 }
 
-// narrow reduces the grant's hosts and duration to those that an approval names. It refuses an approval for more than
-// was requested.
+// narrow applies an approval that is for fewer hosts or a shorter time than the request. It refuses an approval for
+// more than was requested.
 //
-// If the request selects hosts by label, the approval may name any host. That cannot widen access, because Grant.Names
-// still checks that the host has the requested labels.
+// If the request selects hosts by label, there is no list to compare with, so the approval may name any host. That
+// cannot widen access, because the grant still works only on hosts with the requested labels (see Grant.Names).
 func (t *Tally) narrow(req SignedRequest, d statement.Decision) error {
 	for _, h := range d.Hosts {
 		if _, named := slices.BinarySearch(req.Hosts, h); !named && len(req.Labels) == 0 {

@@ -5,9 +5,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// No access decision depends on this file, so a security review can skip it. Brokers use its types to describe their
-// state to users. They are in this package only because the released package client exposes them under this import
-// path, and programs written against that release must continue to build.
+// This file has types with which brokers describe their state to users. No access decision depends on them, so a
+// security review can skip the file.
+//
+// The types are in this package only for compatibility. A released version of broker/client exposes them under this
+// import path, and programs written for that version must still build.
 
 // RequestState is the state of a request. All but StatePending are final.
 type RequestState string
@@ -87,15 +89,15 @@ type ProposerChecks struct {
 	Old    *CodeCheck   `json:"old,omitempty"`   // the result for the code that authorises replacing a TOTP secret
 	Hook   *HookVerdict `json:"hook,omitempty"`
 
-	// Tally is set when a host is removed, from rules version 8 on. It is the host's last signed count of its reports
-	// (a hoststate.Tally), with which auditors can check that none is missing.
+	// Tally is the last message in which a host signed how many reports it had made (a hoststate.Tally). Auditors use
+	// it to check that no report is missing. It is set only when the host is removed, and only from rules version 8 on.
 	Tally *statement.Proof `json:"tally,omitzero" since:"8"`
 }
 
 // CodeCheck is the result of checking an MFA code. It says which 30 s TOTP step or which recovery code matched.
 type CodeCheck struct {
 	Right    bool   `json:"right"`
-	Step     uint64 `json:"step,omitzero"`     // seconds since 1970, divided by 30
+	Step     uint64 `json:"step,omitzero"`     // the TOTP time step that matched: Unix time divided by 30
 	Recovery int    `json:"recovery,omitzero"` // which of the user's ten recovery codes matched, starting at 1
 
 	// Seed is the hash of the encrypted TOTP secret that the code was checked against. It lets the state machine notice
@@ -105,7 +107,7 @@ type CodeCheck struct {
 
 // HookVerdict is what a role's hook answered.
 type HookVerdict struct {
-	Evaluation string `json:"evaluation"`    // the hook's id for this evaluation, or the broker's if the hook did not answer
+	Evaluation string `json:"evaluation"`    // the random ID that the broker gave to this call of the hook
 	Refused    bool   `json:"refused"`       // also true if the hook gave no valid answer
 	More       int    `json:"more,omitzero"` // approvals required in addition to the role's quorum
 	Why        string `json:"why,omitzero"`

@@ -38,8 +38,9 @@ func (d Dossier) Span() RequestSpan {
 	return SpanOf(r)
 }
 
-// Covers reports whether s includes all requests in the other span. The users must match, and the other span's Asked
-// and Until must be no later than those of s. If s has no user, it matches any user. The zero span covers nothing.
+// Covers reports whether every request that the other span describes also falls within s. Both spans must be for the
+// same user, unless s names no user. The other span's latest request time and latest end of access must be no later
+// than those of s. The zero span covers nothing.
 func (s RequestSpan) Covers(other RequestSpan) bool {
 	return s.Until != 0 && (s.Person == "" || s.Person == other.Person) && other.Asked <= s.Asked &&
 		other.Until <= s.Until
@@ -58,7 +59,8 @@ func (s RequestSpan) Join(other RequestSpan) RequestSpan {
 	return RequestSpan{s.Person, max(s.Asked, other.Asked), max(s.Until, other.Until)}
 }
 
-// Before caps the span's times at the latest values that are possible for a request that brokers accepted by time t.
+// Before narrows the span to requests that the brokers had accepted by the time t. Such a request cannot have been
+// created later, or give access for longer, than WidestSpan(t) allows.
 func (s RequestSpan) Before(t statement.Time) RequestSpan {
 	widest := WidestSpan(t)
 	return RequestSpan{s.Person, min(s.Asked, widest.Asked), min(s.Until, widest.Until)}

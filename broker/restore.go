@@ -24,9 +24,11 @@ func CheckRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) 
 	return body, nil
 }
 
-// CheckNewRestore is CheckRestore with the further checks for a restore that the caller has not accepted before. The
-// operator must have used the required MFA. If the policy has custodians, as many as break-glass needs must have signed
-// too. These checks are made only once, so an accepted restore stays valid when the custodians change.
+// CheckNewRestore verifies a signed restore from backup that the caller sees for the first time. It runs CheckRestore,
+// and makes two more checks. The operator must have used the required MFA. If the policy has custodians, enough of them
+// must have signed too: the same number as for break-glass access.
+//
+// These two checks are not repeated later, so that an accepted restore stays valid when the custodians change.
 func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) {
 	body, err := CheckRestore(c, p)
 	if err != nil {
@@ -55,8 +57,9 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 	return body, nil
 }
 
-// RestoreFollows reports whether restore r is newer than before. It compares epochs, and then times in case two
-// operators chose the same epoch. It is false for a replayed old restore.
+// RestoreFollows reports whether the restore r is newer than the one passed as "before", so it is false if someone
+// replays an old restore. Each restore from backup has a higher epoch number than the last. If two operators chose the
+// same number, the restore that was signed later wins.
 func RestoreFollows(r, before statement.Restore) bool {
 	return r.Epoch > before.Epoch || (r.Epoch == before.Epoch && r.Created > before.Created)
 }

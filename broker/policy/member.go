@@ -78,7 +78,8 @@ func (d *Document) Operator(person statement.Person) bool { return d.Is(statemen
 // Auditor reports whether the user may read everything now. See Document.Is and Document.MayBe.
 func (d *Document) Auditor(person statement.Person) bool { return d.Is(statement.Auditor, person) }
 
-// HoldsKey reports whether the key signs for the user, according to the policy or their SSO login.
+// HoldsKey reports whether the key belongs to the user: either the policy lists the key, or the user's SSO login
+// vouches for it.
 func (d *Document) HoldsKey(person statement.Person, key statement.Key) bool {
 	entry, _ := d.Entry(person)
 	return slices.Contains(entry.Keys, key)
@@ -103,7 +104,8 @@ func (d *Document) KeyOwner(key statement.Key) (statement.Person, bool) {
 	return "", false
 }
 
-// index prepares fast lookups of keys and members. The document must not change afterwards.
+// index builds the lookup tables that speed up queries, such as who owns a key. They are never updated, so the document
+// must not change afterwards.
 func (d *Document) index() {
 	d.indexSignIns()
 	d.labels = d.LabelsByHost()

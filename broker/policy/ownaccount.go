@@ -26,7 +26,7 @@ func ParseOwnAccount(s string) (OwnAccount, error) {
 	return "", fmt.Errorf("invalid own_account %.40q: must be %s or %s", s, OwnAccountOpen, OwnAccountCreate)
 }
 
-// HasLogins reports whether the role's grants log in to some account.
+// HasLogins reports whether the role allows any SSH login, to either a shared account or the holder's personal account.
 func (r Role) HasLogins() bool { return len(r.Accounts) > 0 || r.OwnAccount != OwnAccountNone }
 
 func (c *checker) checkRoleOwnAccount(path []string, role Role) {
@@ -87,8 +87,9 @@ func (c Chain) PeoplesAccounts() []statement.Account {
 	return slices.Sorted(maps.Keys(lastOwners[statement.Account](c, "account")))
 }
 
-// ListedSince returns the revision since which a user has been listed without a gap, or 0 if the newest does not list
-// them. Before a gap, the name may have belonged to someone else.
+// ListedSince returns the revision that most recently added a user to the policy, or 0 if the user is not in the
+// current policy. If the name was removed and later added again, the earlier period is ignored, because the name may
+// then have belonged to someone else.
 func (c Chain) ListedSince(person statement.Person) (revision uint64) {
 	if _, isListed := c.Current().People[person]; !isListed {
 		return 0

@@ -93,7 +93,8 @@ func (c Chain) Unpack(p statement.Proof) (statement.Proof, error) {
 	return p, err
 }
 
-// Whole expands a packed revision of this chain to its full payload. Any other proof is returned unchanged.
+// Whole returns the full form of one of the chain's revisions, given its packed form, which holds only a delta. If p is
+// not packed, or is newer than the chain, Whole returns p unchanged.
 func (c Chain) Whole(p statement.Proof) statement.Proof {
 	if revision, _ := cutDelta(p.Payload); revision != 0 && revision <= c.Ref().Revision {
 		return c.Proof(revision)
@@ -101,11 +102,14 @@ func (c Chain) Whole(p statement.Proof) statement.Proof {
 	return p
 }
 
-// Step is a function that adds an unpacked revision to a chain: Chain.Advance, Chain.CatchUp or Chain.Adopt.
+// Step is the method that Chain.Extend calls to add each revision, after expanding any delta. It is Chain.Advance,
+// Chain.CatchUp or Chain.Adopt.
 type Step func(Chain, statement.Proof) (Chain, error)
 
-// Extend verifies and adds the revisions that the chain does not have yet. On error, it also returns the chain up to
-// the last good revision. The zero Chain accepts any first revision, as Genesis does.
+// Extend verifies and adds the revisions that the chain does not have yet. If a revision is invalid, Extend returns the
+// error together with the chain up to the last valid revision.
+//
+// If c is empty, the first revision starts a new chain, and may belong to any deployment (see Genesis).
 func (c Chain) Extend(proofs []statement.Proof, step Step) (Chain, error) {
 	for _, p := range proofs {
 		next, err := c.extendBy(p, step)
@@ -163,7 +167,8 @@ func Verify(proofs []statement.Proof) (Chain, error) {
 	return c, nil
 }
 
-// matches reports whether p is this revision, whole or packed, with the same signatures.
+// matches reports whether p has the same content and signatures as the revision l. The content of p may be either the
+// full payload or the packed delta.
 func (l *link) matches(p statement.Proof) bool {
 	isSamePayload := bytes.Equal(p.Payload, l.packed.Payload) || p.Hash() == l.hash
 	return isSamePayload && slices.EqualFunc(p.Signatures, l.packed.Signatures, bytes.Equal)

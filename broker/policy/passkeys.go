@@ -34,7 +34,8 @@ func ParsePage(s string) (Page, error) {
 		"443, and with no IP address, path or trailing /", s)
 }
 
-// Host returns the server's host name, which is the relying party of its passkeys, or "" if there is no server.
+// Host returns the host name of the mobile approval server, or "" if none is configured. Passkeys are bound to that
+// name, which WebAuthn calls the relying party ID.
 func (p Page) Host() string {
 	if parts := pageForm().FindStringSubmatch(string(p)); parts != nil {
 		return parts[1]
@@ -50,18 +51,19 @@ func (d *Document) ListsPasskey(person statement.Person, key statement.Key) bool
 	return slices.Contains(d.People[person].Passkeys, key)
 }
 
-// SignsOnPage reports whether a signature is by a passkey of the user, and was made at exactly the origin d.Page.
+// SignsOnPage reports whether a signature was made with one of the user's passkeys on the mobile approval server's
+// website. The signature's web origin must equal d.Page exactly.
 func (d *Document) SignsOnPage(person statement.Person, s statement.Signer) bool {
 	return d.ListsPasskey(person, s.Key) && Page(s.Origin) == d.Page
 }
 
-// HoldsKeyOrPasskey reports whether an SSH key or passkey belongs to the user. It checks only ownership, which is not
-// enough to accept a signature (see SignsOnPage).
+// HoldsKeyOrPasskey reports whether an SSH key or passkey belongs to the user. That is not enough to accept a passkey's
+// signature, which must also have been made on the right website (see SignsOnPage).
 func (d *Document) HoldsKeyOrPasskey(person statement.Person, key statement.Key) bool {
 	return d.HoldsKey(person, key) || d.ListsPasskey(person, key)
 }
 
-// KeyOrPasskeyOwner is KeyOwner for a key that may be a passkey.
+// KeyOrPasskeyOwner returns the user who owns an SSH key or a passkey. KeyOwner finds only SSH keys.
 func (d *Document) KeyOrPasskeyOwner(key statement.Key) (statement.Person, bool) {
 	if !key.IsPasskey() {
 		return d.KeyOwner(key)

@@ -13,8 +13,8 @@ type Pattern string
 
 var wildcard = regexp.MustCompile(`[*?]|\[([a-zA-Z0-9](-[a-zA-Z0-9])?)+\]`)
 
-// ParsePattern parses a command that has wildcards in its arguments. To validate the rest of the command, it replaces
-// each wildcard with a letter and calls ParseCommand.
+// ParsePattern parses a sudo command that has wildcards in its arguments. Apart from the wildcards, the rules for exact
+// commands apply. For example, "/bin/ls /tmp/*" is valid only if ParseCommand accepts "/bin/ls /tmp/x".
 func ParsePattern(text string) (Pattern, error) {
 	path, args, _ := strings.Cut(text, " ")
 	if err := checkPath(path); err != nil {
@@ -42,8 +42,8 @@ func (p Pattern) OnlyLastStar() bool {
 	return last && !wildcard.MatchString(before)
 }
 
-// Warning describes how the pattern may match more than its author expects, or returns "". sudo joins the arguments
-// with spaces and matches them as one string.
+// Warning describes how the pattern may match more than its author expects, or returns "". For example, one * can match
+// several arguments, because sudo joins all arguments with spaces before it compares them with the pattern.
 func (p Pattern) Warning() string {
 	switch {
 	case strings.Contains(string(p), "*"):

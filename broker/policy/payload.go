@@ -35,7 +35,7 @@ func Parse(payload []byte) (*Document, error) {
 	return doc, nil
 }
 
-// open verifies a proof's signatures and parses what they cover.
+// open verifies the signatures of a signed policy revision, and returns the parsed document and its signers.
 func open(p statement.Proof) (*Document, []statement.Signer, error) {
 	signers, err := statement.OpenPayload(statement.KindPolicy, p)
 	if err != nil {

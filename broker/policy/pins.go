@@ -8,14 +8,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host's enrolment token stays valid after the operator who signed it has left. That is a risk: anyone with the
-// operator's old key could sign new tokens that name an old policy revision, and a compromised broker could present
-// them as old tokens.
+// A host's enrolment token stays valid after the operator who signed it has left. That is a risk, because anyone with
+// the operator's old key could forge a backdated token. The token would name an old policy revision, in which the key
+// was still valid, and a compromised broker could claim that it was signed back then.
 //
 // To prevent that, stewards can "pin" the key's genuine messages by listing their hashes in a revision. From then on,
 // no other message from that key is valid, even if later revisions do not repeat the list.
 //
-// Pins work the same way for messages that an operator signed without MFA, once the policy requires MFA.
+// The same risk arises when the policy starts to require MFA from operators. Stewards can then pin the messages that
+// were signed without MFA.
 
 // Pin identifies a signed host enrolment or removal that stewards have confirmed as genuine. It is the first 128 bits
 // of the message's hash, in base64.
@@ -23,25 +24,27 @@ type Pin string
 
 const pinBytes = 16
 
-// PinOf returns the shortened hash by which a policy lists a signed message in Document.Pins.
+// PinOf returns the shortened hash of a signed host enrolment or removal. Stewards list this hash in the policy to
+// confirm that the message is genuine.
 func PinOf(p statement.Proof) Pin {
 	hash := p.Hash()
 	return Pin(base64.RawURLEncoding.EncodeToString(hash[:pinBytes]))
 }
 
-// Backing says whether an enrolment or removal that an operator once validly signed can still be trusted.
+// Backing says whether an old host enrolment or removal can still be trusted. The operator's signature was valid under
+// an earlier policy, but the operator may have left since.
 type Backing int
 
-// The values of Backing. The zero value means that the message is not trusted.
+// The values of Backing. The zero value is LeftOut, so a message is untrusted by default.
 const (
-	// LeftOut means that stewards have listed the signing key's genuine messages in Document.Pins, and this message is
-	// not among them.
+	// LeftOut means that the message is not trusted. Stewards have listed all genuine messages from its signing key in
+	// the policy (Document.Pins), and this message is not on that list.
 	LeftOut Backing = iota
-	// Unpinned means that the current policy would not accept the signature, and stewards have not listed the key's
-	// genuine messages. The message may be genuine, or a backdated forgery.
+	// Unpinned means that the message could be either genuine or a backdated forgery. The current policy would not
+	// accept its signature, and stewards have not said which of that key's messages are genuine.
 	Unpinned
-	// Backed means that the message can be trusted: the current policy would still accept its signature, or stewards
-	// have listed it in Document.Pins.
+	// Backed means that the message can be trusted. Either the current policy would still accept its signature, or
+	// stewards have confirmed the message by listing its hash in the policy (Document.Pins).
 	Backed
 )
 
@@ -53,7 +56,8 @@ func (c Chain) BackingOf(p statement.Proof, key statement.Key, revision uint64) 
 	return c.BackingOfSigner(p, statement.Signer{Key: key}, revision)
 }
 
-// BackingOfSigner says whether a message that an operator signed under the given revision can still be trusted.
+// BackingOfSigner says whether a host enrolment or removal can still be trusted, given that the operator who signed it
+// may have left. The revision argument is the policy revision that the message names.
 func (c Chain) BackingOfSigner(p statement.Proof, signer statement.Signer, revision uint64) Backing {
 	if c.Current().AcceptsOperator(signer) {
 		return Backed

@@ -9,8 +9,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Pool lets machines enrol without an operator, within limits that the stewards signed. Either the Keys field or the By
-// field, but not both, says who signs the machines' enrolment tokens.
+// Pool lets machines enrol as hosts without an operator, within limits that the stewards have signed.
+//
+// A machine's enrolment token is signed either by a provisioning system (Keys) or by the machine itself, using its
+// cloud identity (By). Exactly one of those two fields is set.
 type Pool struct {
 	Names  NamePattern       `json:"names"`
 	Labels map[string]string `json:"labels"` // apply to all hosts in the pool, including those already enrolled
@@ -19,9 +21,12 @@ type Pool struct {
 	Most     int               `json:"most"`    // the maximum number of hosts at a time
 	Silence  statement.Seconds `json:"silence"` // brokers remove a host that is out of contact this long
 
-	Keys     []statement.Key  `json:"keys,omitempty"`    // keys of a provisioning system, which chooses host names
-	By       statement.Person `json:"by,omitzero"`       // a workload identity; each instance signs its own token
-	Instance string           `json:"instance,omitzero"` // the claim from which the host name is built, if By is set
+	Keys []statement.Key `json:"keys,omitempty"` // keys of a provisioning system, which chooses host names
+	// By is the workload identity of the pool's cloud instances. Each instance signs its own enrolment token.
+	By statement.Person `json:"by,omitzero"`
+	// Instance names the claim in a cloud identity token from which the host's name is built. It is used only if the By
+	// field is set.
+	Instance string `json:"instance,omitzero"`
 }
 
 // Limits of a pool.

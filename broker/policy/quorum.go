@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Part is one part of a quorum: Count distinct users from From. One user's approval is used for only one part.
+// Part is one requirement of a quorum, such as "2 approvals from the group sre". The approvals must come from different
+// users. If a quorum has several parts, each user's approval counts towards only one of them.
 type Part struct {
 	Count int    `json:"count"`
 	From  []Name `json:"from"`
@@ -17,7 +18,8 @@ type Part struct {
 // String returns text such as "2 of approvers, sre".
 func (p Part) String() string { return fmt.Sprintf("%d of %s", p.Count, list(p.From)) }
 
-// Fallback lets the users in From approve for any part of the quorum once a request is After seconds old.
+// Fallback names extra approvers for a request that has waited for a given time, such as "after 1h, also sre". Their
+// approvals can count towards any part of the quorum.
 type Fallback struct {
 	After statement.Seconds `json:"after"`
 	From  []Name            `json:"from"`
@@ -47,7 +49,8 @@ func (r Role) ReviewQuorum() []Part {
 // NeedsNoApproval reports whether the requester's signature alone is enough for a grant.
 func (r Role) NeedsNoApproval() bool { return r.Approvals.None || r.Emergency }
 
-// Approves reports whether a user may approve for a part of the role's quorum, for a request of this age.
+// Approves reports whether a user's approval can count towards one part of the role's quorum. The age argument is how
+// long the request has waited, which decides whether fallback approvers count.
 func (d *Document) Approves(person statement.Person, name statement.RoleName, part Part, age statement.Seconds) bool {
 	if d.includes(part.From, person) {
 		return d.isHuman(person)
@@ -55,21 +58,23 @@ func (d *Document) Approves(person statement.Person, name statement.RoleName, pa
 	return d.isFallbackApprover(person, d.Roles[name], age)
 }
 
-// isHuman reports whether the document knows the user, and not as a workload identity.
+// isHuman reports whether the name belongs to a known user who is not a workload identity.
 func (d *Document) isHuman(person statement.Person) bool {
 	_, known := d.Entry(person)
 	_, isMachine := d.Machines[person]
 	return known && !isMachine
 }
 
-// isFallbackApprover reports whether a fallback lets the user approve requests of this age.
+// isFallbackApprover reports whether the user is one of the role's fallback approvers, and the request has waited long
+// enough for them to approve. The age argument is how long it has waited.
 func (d *Document) isFallbackApprover(person statement.Person, role Role, age statement.Seconds) bool {
 	return d.isHuman(person) && slices.ContainsFunc(role.Fallback, func(f Fallback) bool {
 		return age >= f.After && d.includes(f.From, person)
 	})
 }
 
-// Decides reports whether a user may decide requests of this age for the role.
+// Decides reports whether a user may approve or deny a request for the role. The age argument is how long the request
+// has waited, which decides whether fallback approvers count.
 func (d *Document) Decides(person statement.Person, name statement.RoleName, age statement.Seconds) bool {
 	for _, part := range d.Roles[name].ReviewQuorum() {
 		if d.Approves(person, name, part, age) {
@@ -83,7 +88,8 @@ func compareParts(a, b Part) int {
 	return cmp.Or(slices.Compare(a.From, b.From), cmp.Compare(a.Count, b.Count))
 }
 
-// Slots returns how many approvals the parts need in total.
+// Slots returns the total number of approvals that a quorum requires. For "2 from sre and 1 from security", it returns
+// 3.
 func Slots(parts []Part) int {
 	slots := 0
 	for _, part := range parts {
@@ -92,8 +98,9 @@ func Slots(parts []Part) int {
 	return slots
 }
 
-// Fill assigns users to a quorum's required approvals ("slots"), filling as many slots as possible. Each user gets at
-// most one slot, in a part for which the callback accepts them. It returns the number of filled slots in each part.
+// Fill works out how much of a quorum the given users can satisfy, and returns the number of approvals that each part
+// gets. A user counts only once, and only towards a part for which fits() returns true. Fill distributes the users so
+// that as many as possible count.
 func Fill(parts []Part, people []statement.Person, fits func(statement.Person, Part) bool) []int {
 	m := fill(parts, people, fits)
 	each := make([]int, len(parts))
@@ -105,7 +112,7 @@ func Fill(parts []Part, people []statement.Person, fits func(statement.Person, P
 	return each
 }
 
-// Filled returns how many slots Fill fills in total.
+// Filled returns how many of a quorum's required approvals the given users can supply. It is the sum of Fill's results.
 func Filled(parts []Part, people []statement.Person, fits func(statement.Person, Part) bool) int {
 	return fill(parts, people, fits).filled
 }
@@ -136,14 +143,16 @@ func fill(parts []Part, people []statement.Person, fits func(statement.Person, P
 // nobody marks a free slot.
 const nobody = -1
 
-// matching assigns users to slots (a bipartite matching). Taking the first free slot is not enough, because a user
-// who fits two parts could take the only slot that another user fits.
+// matching assigns users to a quorum's required approvals, or "slots" (a bipartite matching).
+//
+// Giving each user the first free slot would not work. Suppose that alice may approve for sre or security, and bob only
+// for sre. If alice took the only sre slot, bob's approval would be wasted.
 type matching struct {
 	people []statement.Person
 	fits   func(statement.Person, Part) bool
 	slots  []Part
-	partOf []int // index of each slot's part
-	taken  []int // index of the user in each slot, or nobody
+	partOf []int // for each slot, the index of the quorum part that it belongs to
+	taken  []int // for each slot, the index in people of the user who fills it; nobody (-1) if it is free
 	filled int   // how many slots are taken
 }
 

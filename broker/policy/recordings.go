@@ -13,8 +13,8 @@ type Record string
 // The possible values. By default nothing is recorded.
 const (
 	RecordNone     Record = ""
-	RecordOn       Record = "true"     // a session that cannot be recorded continues, and appears as a gap
-	RecordRequired Record = "required" // a session that cannot be recorded is refused or ended
+	RecordOn       Record = "true"     // if recording fails, the session continues, and auditors see a gap
+	RecordRequired Record = "required" // if recording fails, the host refuses or ends the session
 )
 
 // Recordings says for whom hosts encrypt session recordings, and how long brokers keep them. If it is set, hosts also

@@ -3,8 +3,9 @@ package policy
 import "pim-ssh/broker/statement"
 
 // The deprecated methods below remain because programs written for an earlier release of broker/client may call them.
-// Hosts do not need them, so their implementations live in other packages, outside the security-critical code. Those
-// packages import this one, so the methods call them through the function variables in Released.
+// Hosts do not need them, so they are implemented in other packages, outside the security-critical code. Importing
+// those packages here would create an import cycle. The methods therefore call them through the function variables in
+// Released.
 
 // Released holds the functions that implement the deprecated methods in this file. Importing broker/client sets them.
 // No other code should set or call them.
@@ -26,7 +27,8 @@ func (d *Document) Warnings(now statement.Time) Problems {
 	return Released.Warnings(d, now)
 }
 
-// Alert returns a rule's setting, with the defaults filled in. In a program without broker/client it panics.
+// Alert returns the settings of an alert rule, with the defaults filled in. It panics unless the program imports
+// broker/client, which supplies the implementation.
 //
 // Deprecated: use alert.Setting.
 func (d *Document) Alert(rule AlertRule) AlertSetting {
@@ -36,8 +38,8 @@ func (d *Document) Alert(rule AlertRule) AlertSetting {
 	return Released.Alert(d, rule)
 }
 
-// OpenersWithPage returns the issuers that could not obtain a role alone, but could with a compromised mobile approval
-// server. In a program without broker/client it panics.
+// OpenersWithPage returns the identity providers that could obtain a role only if the mobile approval server were
+// compromised too. It panics unless the program imports broker/client, which supplies the implementation.
 //
 // Deprecated: use exposure.Analysis.Page.
 func (d *Document) OpenersWithPage(name statement.RoleName) []statement.IssuerName {

@@ -26,8 +26,8 @@ func (r Retention) At(now statement.Time) statement.Seconds {
 	return r.Keep
 }
 
-// Follow returns the Retention after the policy sets a new retention period. Each change to a different shorter period
-// restarts the delay.
+// Follow returns r updated for a new retention period from the policy. A longer period applies at once, and a shorter
+// one after ShorterKeepDelay. If a different shorter period was already waiting to apply, the delay starts again.
 func (r Retention) Follow(keep statement.Seconds, now statement.Time) Retention {
 	switch applies := r.At(now); {
 	case keep == r.Shorter:

@@ -18,9 +18,10 @@ type Role struct {
 
 	// The following fields are omitted from the JSON when zero.
 	Dated  []Eligibility `json:"dated,omitempty"`  // who may request the role for a limited time or on certain hosts
-	Active []Eligibility `json:"active,omitempty"` // who needs neither approval nor MFA
+	Active []Eligibility `json:"active,omitempty"` // preapproved users and groups, who get the role without approval or MFA
 	And    []Part        `json:"and,omitempty"`    // further parts of the quorum, besides Approvals
-	// Fallback lists extra approvers who may decide once a request has waited long enough, sorted by that time.
+	// Fallback lists extra approvers who may approve or deny a request once it has waited for some time. The entries
+	// are sorted by that waiting time.
 	Fallback       []Fallback `json:"fallback,omitempty"`
 	Factors        Factors    `json:"factors,omitzero"`         // MFA
 	ReasonLeast    int        `json:"reason_least,omitzero"`    // minimum length of a reason in characters
@@ -53,8 +54,8 @@ type Role struct {
 	// Trusts lists identity providers that could obtain this role without anyone's help if they were compromised. By
 	// listing a provider, the stewards accept that risk.
 	Trusts []statement.IssuerName `json:"trusts,omitempty"`
-	// SignIn is an identity provider at which requesters and approvers must have logged in, even if the policy lists
-	// their key.
+	// SignIn, if set, requires requesters and approvers to log in with SSO at this identity provider. A key that is
+	// listed in the policy is then not enough by itself.
 	SignIn  statement.IssuerName `json:"sign_in,omitzero"`
 	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels instead of hosts
 
@@ -63,7 +64,7 @@ type Role struct {
 	Passkeys   int        `json:"passkeys,omitzero"` // how many of the required approvals may be signed with a passkey
 
 	// The following fields need format version 6.
-	Admin       statement.Admin `json:"admin,omitzero"`       // makes the holder an operator or auditor; see admin.go
+	Admin       statement.Admin `json:"admin,omitzero"`       // the duty that the holder gains: operator or auditor; see admin.go
 	Description string          `json:"description,omitzero"` // what the role is for; see description.go
 
 	// ExpectChanges marks a role whose holders are expected to change hosts. The alert for changes left behind
@@ -76,12 +77,13 @@ type Role struct {
 type roleField struct {
 	key   string          // the field's name in policy.yaml and in a Problem's path
 	since int             // the format version that added the field; 0 for the oldest
-	used  func(Role) bool // reports whether a role sets the field; only called if since > 0
+	used  func(Role) bool // reports whether a role sets this field; not needed for fields of the oldest format
 	sort  func(*Role)     // replaces the field's lists with sorted copies
 	check func(c *checker, path []string, r Role)
 }
 
-// version returns the format version that r needs because of this field, or 0 if any will do.
+// version returns the oldest policy format version that supports r's use of this field. It returns 0 if r does not set
+// the field, or if every version has the field.
 func (f roleField) version(r Role) int {
 	if f.since == 0 || !f.used(r) {
 		return 0
@@ -159,7 +161,9 @@ type OnFinding string
 // The values of OnFinding. By default, grants keep working on the host, and operators are told about the problem.
 const (
 	OnFindingContinue OnFinding = ""
-	OnFindingWithhold OnFinding = "withhold" // grants end, and none starts until somebody closes or accepts the finding
+	// OnFindingWithhold ends the role's grants on that host. No new grant works there until someone fixes the problem
+	// or accepts the risk.
+	OnFindingWithhold OnFinding = "withhold"
 )
 
 // SudoRule lets the holder run Commands as the account As.
@@ -183,10 +187,11 @@ type OfflineMode string
 const (
 	OfflineStrict OfflineMode = "strict" // nothing starts without a connection
 	OfflineGrace  OfflineMode = "grace"  // sessions start for Offline.Grace after the last contact
-	OfflineWindow OfflineMode = "window" // sessions start until the window ends
+	OfflineWindow OfflineMode = "window" // new sessions are allowed until the grant expires
 )
 
-// Offline limits how old a host's last contact with a broker may be. Grace is set with OfflineGrace only.
+// Offline says for how long a host that has lost contact with the brokers still allows new sessions. The Grace field is
+// set only if the mode is OfflineGrace.
 type Offline struct {
 	Mode  OfflineMode       `json:"mode"`
 	Grace statement.Seconds `json:"grace"`

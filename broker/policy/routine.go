@@ -19,11 +19,14 @@ func (d *Document) IsRoutine(next *Document) bool {
 	return d.onlyChangesUsers(next)
 }
 
-// IsRoutineFromRules9 is like IsRoutine, but accepts further harmless changes: an approver leaves the company, a host
-// gets another address, a role gets stricter limits, or a user becomes eligible for a limited time.
+// IsRoutineFromRules9 replaces IsRoutine from rules version 9 on. It treats these changes as routine too: an approver
+// leaves the company, a host gets another address, a role gets stricter limits, or a user becomes eligible for a
+// limited time.
 func IsRoutineFromRules9(old, next *Document) bool {
 	hasLeft := func(user statement.Person) bool { return !next.listsUser(Name(user)) }
-	rest := *next // a copy of the next revision in which the harmless changes are undone
+	// Copy the next revision and undo these extra harmless changes in the copy. Any changes that remain must then pass
+	// the usual test.
+	rest := *next
 	rest.HostAddresses = old.HostAddresses
 	rest.Roles = maps.Clone(next.Roles)
 	for name, role := range next.Roles {
@@ -53,7 +56,9 @@ func (d *Document) listsUser(who Name) bool {
 // onlyChangesUsers reports whether the next revision makes only the everyday changes that IsRoutine describes. It does
 // not check that the roles' approvers stay the same; the caller must do that.
 func (d *Document) onlyChangesUsers(next *Document) bool {
-	rest := *next // a copy of the next revision in which the routine changes are undone
+	// Copy the next revision and undo the routine changes in the copy. The revision is routine only if all changes that
+	// remain just remove access.
+	rest := *next
 	rest.Groups = d.Groups
 	rest.HostLabels = d.HostLabels
 	rest.People = maps.Clone(d.People)

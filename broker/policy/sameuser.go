@@ -34,17 +34,18 @@ func (d *Document) mayLogInAs(user, ssoUser statement.Person) bool {
 	return d.LacksSubject(user, issuer) || slices.Contains(d.Namesakes(ssoUser), user)
 }
 
-// LacksSubject reports whether a listed user has no subject entry for an identity provider. An explicit "none" counts
-// as an entry.
+// LacksSubject reports whether the policy lists a user but does not say what their subject (user ID) is at an identity
+// provider. It returns false if the policy says "none", meaning that the user has no account there.
 func (d *Document) LacksSubject(user statement.Person, issuer statement.IssuerName) bool {
 	entry, isListed := d.People[user]
 	_, hasSubject := entry.Subjects[issuer]
 	return isListed && !hasSubject
 }
 
-// Namesakes returns the names in the policy that might belong to the same human as an SSO user. For bob@corp, those are
-// "bob" and the owner of the Unix account bob. It returns "bob" even if People has no such user, because bob may be a
-// custodian or a former user.
+// Namesakes returns the policy's user names that might belong to the same human as an SSO user. For the SSO user
+// bob@corp, it returns "bob", and also the user whose Unix account is called bob.
+//
+// "bob" is returned even if the policy has no such user, because bob may be a custodian or a former user.
 func (d *Document) Namesakes(ssoUser statement.Person) []statement.Person {
 	if d.V < SSOVersion || !ssoUser.FromDirectory() {
 		return nil

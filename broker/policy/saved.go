@@ -16,7 +16,8 @@ const savedHeader = "verified policy history 1\n"
 
 var errSaved = errors.New("it is damaged, or a newer release wrote it")
 
-// Save encodes a chain with the results of its verification, for the program's own disk.
+// Save encodes a verified chain, so that Load can restore it without verifying every revision again. The data is meant
+// for this program's own files.
 func Save(c Chain) []byte {
 	capacity := c.Memory() + 64*len(c.links)
 	b := cryptobyte.NewBuilder(slices.Grow([]byte(savedHeader), capacity))
@@ -39,8 +40,9 @@ func Save(c Chain) []byte {
 // Load decodes a chain that Save wrote. The chain shares memory with the data argument, which the caller must not
 // modify.
 //
-// Load detects accidental damage, but does not verify signatures. That is safe only if anyone who can write the file
-// could also replace the trusted first revision, and so has no need to forge later ones. Otherwise use VerifySaved.
+// Load detects accidental damage, but does not verify signatures. Use it only for a file that is as well protected as
+// the first revision, which is the root of trust. An attacker who can replace that revision has no need to forge later
+// ones. For any other file, use VerifySaved.
 func Load(data []byte) (Chain, error) {
 	c, err := parseSaved(data)
 	if err != nil {

@@ -16,8 +16,10 @@ type Selector struct {
 	Labels map[string]string    `json:"labels"`
 }
 
-// Selects reports whether the selector covers a host with this name and these labels. A label the host does not
-// carry never matches, not even an empty value. Names and Labels together (which Check refuses) must both match.
+// Selects reports whether the selector matches a host with this name and these labels. The host must have every label
+// of the selector, even one whose value is empty.
+//
+// A valid selector never has both names and labels. If s does, the host must match both.
 func (s Selector) Selects(name statement.HostName, labels map[string]string) bool {
 	if s.Any {
 		return true

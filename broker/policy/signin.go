@@ -7,19 +7,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SSOVersion is the policy format version that added two rules for SSO. First, two names that may belong to one human
-// cannot approve each other (see MayBeSameUser). Second, an unusable claim in a token prevents a login only if access
-// depends on that claim.
+// SSOVersion is the policy format version that added two rules for SSO. First, names that may belong to the same human,
+// such as bob and bob@corp, cannot approve each other's requests (see MayBeSameUser). Second, a token with an unusable
+// claim is still accepted, unless access depends on that claim.
 //
-// The rules depend on the policy's version, not the program's, so that brokers, hosts and auditors of every release
-// treat a token alike. No SSO setting forces this version, so stewards choose when to move to it.
+// The policy's version turns these rules on, not the program's release. Brokers, hosts and auditors therefore treat a
+// token alike even if they run different releases. No SSO setting requires this version, so stewards choose when to
+// move to it.
 const SSOVersion = 6
 
 // SignIn is an SSO login: what an identity provider's token says about the key that signed a message. Package
 // idtoken/claims creates it from the token.
 type SignIn struct {
-	// Person is who logged in: a workload identity, the listed user who has this Subject, or else an SSO user such as
-	// zoe@corp.
+	// Person is the name of the user or workload identity that logged in. If the policy lists a user with this Subject,
+	// it is that user's name. Other users get a name such as zoe@corp.
 	Person  statement.Person     `json:"person"`
 	Issuer  statement.IssuerName `json:"issuer"`
 	Subject string               `json:"subject"`
@@ -35,7 +36,8 @@ type SignIn struct {
 	SecondFactor bool `json:"second_factor,omitzero"`
 }
 
-// ProvidersWord reports whether only a provider vouches for the signer's key. It is false for nil.
+// ProvidersWord reports whether the signing key is not listed in the policy, so that only the identity provider vouches
+// for it. It returns false if s is nil.
 func (s *SignIn) ProvidersWord() bool { return s != nil && !s.Listed }
 
 // SameSubject reports whether two SSO logins belong to one user, under whatever names. It is false for nil.
@@ -78,8 +80,8 @@ func (d *Document) As(s *SignIn) *Document {
 	return &view
 }
 
-// As returns a chain whose current revision takes the SSO login s into account (see Document.As). The login does not
-// apply to older revisions, and is not passed on to chains that are derived from the result.
+// As returns a copy of the chain whose Current method returns the policy with the SSO login s applied (see
+// Document.As). Older revisions are not affected. A new chain that is derived from the copy does not keep the login.
 func (c Chain) As(s *SignIn) Chain {
 	c.view = nil
 	if s != nil {
@@ -114,8 +116,8 @@ func (d *Document) hasRightsByName(person statement.Person) bool {
 	return !s.ProvidersWord() || s.Machine
 }
 
-// DirectoryGroup returns the name of an SSO group, such as corp:dba. In this package's names, "directory" means the
-// users and groups of an identity provider.
+// DirectoryGroup returns the policy's name for a group at an identity provider, such as corp:dba. Throughout this
+// package, "directory" in an identifier refers to an identity provider's users and groups.
 func DirectoryGroup(issuer statement.IssuerName, group string) Name {
 	return Name(string(issuer) + ":" + group)
 }
@@ -141,9 +143,11 @@ func (d *Document) SubjectOwner(issuer statement.IssuerName, subject string) (st
 	return person, named
 }
 
-// AccountOwner reports whether a Unix account is taken by the system, a role or a listed user, ignoring case. In the
-// last case it also returns the user. An SSO user whom the policy does not list cannot have a taken account as their
-// personal account. Only names are compared here; hosts also compare uids.
+// AccountOwner reports whether a Unix account already belongs to the system, to a role or to a user who is listed in
+// the policy. If it belongs to a user, that user is returned too. An SSO user whom the policy does not list cannot have
+// any of these accounts as their personal account.
+//
+// Only names are compared here, ignoring case. Hosts also compare uids.
 func (d *Document) AccountOwner(account statement.Account) (owner statement.Person, isTaken bool) {
 	_, isReserved := reserved[account.Folded()]
 	owner, isTaken = d.indexed().accounts[account.Folded()]
@@ -172,7 +176,8 @@ func (d *Document) indexed() *Document {
 	return &copied
 }
 
-// indexSignIns prepares SubjectOwner and AccountOwner, which only a policy with identity providers needs.
+// indexSignIns builds the maps that SubjectOwner and AccountOwner use. It leaves them empty if the policy has no
+// identity providers, because only SSO needs those lookups.
 func (d *Document) indexSignIns() {
 	d.subjects = map[issuerSubject]statement.Person{}
 	d.accounts = map[statement.Account]statement.Person{}
@@ -191,7 +196,7 @@ func (d *Document) indexSignIns() {
 		}
 	}
 
-	delete(d.accounts, "") // blockers have no account
+	delete(d.accounts, "") // the loop added "" for users without a Unix account, such as blockers
 	for account := range d.accountsOfRoles() {
 		d.accounts[account] = ""
 	}

@@ -27,9 +27,9 @@ func (d *Document) HasOtherAdmin(involved []statement.Person, admins ...statemen
 	return d.NamesOther(involved, names)
 }
 
-// NamesOther reports whether a list of users and groups includes anybody besides the involved users. An SSO group is
-// assumed to, because its members are unknown. The scheduled backup's user (BackupJob) is ignored, because it cannot
-// act as a reviewer.
+// NamesOther reports whether a list of users and groups includes anybody besides the involved users. It returns true if
+// the list has an SSO group, because that group's members are unknown. It ignores the user that runs scheduled backups
+// (BackupJob), which cannot act as a reviewer.
 func (d *Document) NamesOther(involved []statement.Person, names []Name) bool {
 	isOther := func(p statement.Person) bool { return !slices.Contains(involved, p) && !d.IsBackupJob(p) }
 	return len(DirectoryGroups(names)) > 0 || len(d.FindMembers(names, 1, isOther)) > 0

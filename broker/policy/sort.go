@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Sorted returns a copy of the document with sorted lists, as Check wants them.
+// Sorted returns a copy of the document in which the lists are sorted. Check refuses unsorted lists.
 func (d Document) Sorted() Document {
 	d.People = maps.Clone(d.People)
 	d.Groups = maps.Clone(d.Groups)
@@ -122,7 +122,8 @@ func sortedPools(pools map[statement.PoolName]Pool) map[statement.PoolName]Pool 
 	return pools
 }
 
-// sortedHostLabels returns a copy with one entry for each set of labels, in the order of their first hosts.
+// sortedHostLabels returns a copy of the entries in which those with identical labels are merged. It sorts the hosts
+// within each entry, and then sorts the entries by their first host.
 func sortedHostLabels(entries []HostLabels) (merged []HostLabels) {
 	positions := map[string]int{}
 	for _, entry := range entries {

@@ -7,9 +7,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A steward can cancel a revision that is still waiting for its delay to pass. They publish another revision with the
-// same number, as stewards also do to override a revision from the custodians. This "stop" repeats the current policy
-// exactly. Because it changes nothing, it needs only one steward's signature and no MFA.
+// Some revisions take effect only after a delay, during which a steward can cancel them. To do so, the steward
+// publishes a "stop": a revision that has the same number as the waiting one, but repeats the current policy exactly. A
+// stop changes nothing, so it needs only one steward's signature and no MFA. (Stewards override a revision from the
+// custodians in a similar way, by taking its number.)
 //
 // Hosts and clients need no list of cancelled revisions. They never go back in the history, so once the stop has taken
 // that revision number, they cannot accept the cancelled revision.
@@ -29,8 +30,8 @@ func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error
 // AdvanceUnverified adds revisions that came from an unauthenticated source. It checks their signatures as usual, and
 // applies two more limits.
 //
-// It goes no further than the last revision before a delayed one. Only brokers announce a delayed revision, so the
-// stewards may never have heard of it.
+// It adds neither a revision that has a waiting period, nor anything after that revision. Only brokers announce such
+// revisions. If one comes from another source, the stewards may never have had the chance to cancel it.
 //
 // It adds a "stop" (a revision that cancels a delayed one) only if an ordinary revision follows. A stop needs just one
 // signature, so an attacker with one steward's key and control of the network could otherwise fork a host's policy

@@ -7,9 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkSudoFrom validates sudo_from, the shared login account from which a role's holders run sudo. Roles that use the
-// same account on the same host must have identical sudo rules. Otherwise one role's holder could use the other's
-// rules, because sudo chooses a rule by the account alone, and PAM cannot see which rule it chose.
+// checkSudoFrom validates sudo_from, the shared login account from which a role's holders run sudo.
+//
+// Two roles that use the same such account on the same host must have identical sudo rules. To sudo, the holders of
+// both roles are the same user, so it would let each use the other role's rules. Our PAM check cannot prevent that,
+// because it is not told which rule sudo chose.
 func (c *checker) checkSudoFrom(path []string, role Role) {
 	switch {
 	case role.SudoFrom == "":
@@ -34,7 +36,8 @@ func (c *checker) checkSudoFrom(path []string, role Role) {
 	}
 }
 
-// RolesGiving returns, sorted, the roles that give an account on some of the hosts.
+// RolesGiving returns the roles that allow logging in to an account, or running commands as that account with sudo. It
+// considers only roles whose hosts may overlap with the given hosts. The result is sorted.
 func (d *Document) RolesGiving(account statement.Account, hosts Selector) []statement.RoleName {
 	runsAs := func(rule SudoRule) bool { return rule.As == account }
 	found := map[statement.RoleName]bool{}

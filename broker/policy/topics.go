@@ -12,35 +12,38 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Some checks look at the whole policy history, and decoding every revision would get slower every year. A chain
-// therefore keeps an index of which parts of the policy ("topics") each revision changed, such as one role or one user.
-// A check then decodes only the revisions that changed a topic that it depends on.
+// A chain keeps an index of which parts of the policy each revision changed. Such a part, for example one role or one
+// user, is called a topic.
+//
+// The index is for checks that look at the whole policy history. They decode only the revisions that changed a topic
+// that they depend on. Decoding every revision would get slower every year.
 
 // Topic names a part of the policy whose changes a Chain tracks.
 type Topic string
 
-// The fixed topics. The functions below build the topics for one role, user, key or host.
+// These topics each cover a whole section of the policy. For a single role, user, key or host, use the functions below.
 const (
 	TopicArchive    Topic = "archive"
 	TopicBreakglass Topic = "breakglass"
 	TopicBrokers    Topic = "brokers"
-	TopicIssuers    Topic = "issuers" // all that affects SSO tokens: Issuers, Machines and the format version
-	TopicAdmins     Topic = "admins"  // who is a steward or a blocker, and who may be an operator with which keys and MFA
+	TopicIssuers    Topic = "issuers" // covers SSO token checks: Document.Issuers, Document.Machines and the format version
+	TopicAdmins     Topic = "admins"  // covers stewards, blockers, and possible operators with their keys and required MFA
 	TopicPins       Topic = "pins"
 	TopicPools      Topic = "pools"
 	TopicRecordings Topic = "recordings"
 )
 
-// TopicRole returns the topic for any change to a role.
+// TopicRole returns the Topic for finding the revisions that changed a role in any way.
 func TopicRole(name statement.RoleName) Topic { return Topic("role " + name) }
 
-// TopicUser returns the topic for the entry and group memberships of a user or workload identity.
+// TopicUser returns the Topic for finding the revisions that changed a user or workload identity, including its group
+// memberships.
 func TopicUser(name statement.Person) Topic { return Topic("user " + name) }
 
-// TopicKey returns the topic for the ownership of a key or passkey.
+// TopicKey returns the Topic for finding the revisions that changed who owns a key or passkey.
 func TopicKey(key statement.Key) Topic { return Topic("key " + key) }
 
-// TopicLabels returns the topic for a host's entry in HostLabels.
+// TopicLabels returns the Topic for finding the revisions that changed a host's labels in Document.HostLabels.
 func TopicLabels(name statement.HostName) Topic { return Topic("labels " + name) }
 
 // changedTopics returns the index of what changed between two revisions. Each change is one line, which starts with a
@@ -134,8 +137,9 @@ func changedKeys[K ~string, V any](before, after map[K]V) []K {
 	return slices.Sorted(maps.Keys(changed))
 }
 
-// changes yields each change to a topic after the given revision, oldest first. It yields the revision's number, and
-// the extra data that changedTopics stored with the change, such as a key's owner.
+// changes iterates over the changes to one part of the policy (the topic), oldest first, starting after the given
+// revision. For each change it yields the revision's number and a detail that depends on the topic. For a key, the
+// detail is its owner; see changedTopics.
 func (c Chain) changes(after uint64, topic Topic) iter.Seq2[uint64, string] {
 	return func(yield func(uint64, string) bool) {
 		start := []byte("\n" + topic + " ")
@@ -156,8 +160,9 @@ func (c Chain) changes(after uint64, topic Topic) iter.Seq2[uint64, string] {
 // policy that the caller asked about stay the same.
 type RevisionSpan struct{ First, Last uint64 }
 
-// Spans splits the range of revisions [from, newest] at each revision that changed one of the topics. The oldest span
-// comes first.
+// Spans divides the revisions, starting at "from", into ranges within which the given parts of the policy do not
+// change. For example, if there are 9 revisions and only revision 5 changed a topic, Spans(1, topic) returns 1-4 and
+// 5-9.
 func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
 	from = max(from, 1)
 	end := uint64(len(c.links)) + 1
@@ -174,9 +179,11 @@ func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
 	return spans
 }
 
-// Versions yields one revision for each successive version of the given parts of the policy, from the newest back to
-// the revision "from". Where several revisions in a row agree on those parts, it yields only the last. Callers must
-// therefore not read other parts, because they would miss changes to them.
+// Versions iterates over past versions of the given parts of the policy (the topics), from the newest revision back to
+// the revision "from". It skips a revision if those parts are the same in the next one. For example, if there are 9
+// revisions and only revision 5 changed a topic, it yields revisions 9 and 4.
+//
+// Callers must not read other parts of the documents, because those may differ in the skipped revisions.
 func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	return func(yield func(*Document) bool) {
 		newest := c.Ref().Revision
@@ -196,8 +203,8 @@ func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	}
 }
 
-// everListed returns every value that any revision has recorded for a topic, sorted and without duplicates. For the
-// topic "ca", for example, it returns all CA keys that the policy has ever had.
+// everListed returns all values that one part of the policy has ever had, sorted and without duplicates. For example,
+// the topic "ca" gives the CA keys of all revisions.
 func everListed[T ~string](c Chain, topic Topic) []T {
 	found := map[T]bool{}
 	for _, detail := range c.changes(0, topic) {

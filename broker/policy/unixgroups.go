@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// UnixGroup is a Unix group on hosts, which a role's holder is a member of during the window: ^[a-z_][a-z0-9_-]{0,30}$.
+// UnixGroup is the name of a Unix group that a role's holder belongs to while the grant lasts. The name must match
+// ^[a-z_][a-z0-9_-]{0,30}$.
 type UnixGroup string
 
 // maxUnixGroups is how many groups one role may give.

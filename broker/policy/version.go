@@ -5,12 +5,12 @@ import (
 	"fmt"
 )
 
-// RulesFor returns the oldest rules version under which brokers accept a policy format version. Format 4 came with
-// rules version 5, and each later format with the next rules version.
+// RulesFor returns the rules version (see package feature) that the brokers must have reached before they accept a
+// policy in the given format version. Format 4 needs rules version 5, format 5 needs rules version 6, and so on.
 func RulesFor(version int) int { return version + 1 }
 
-// MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
-// so that brokers and hosts of older builds can read them as long as possible.
+// MinVersion returns the oldest policy format version that supports every field that the document uses. Documents are
+// written in that version, so that older brokers and hosts can keep reading the policy until it uses a newer feature.
 func (d *Document) MinVersion() int {
 	c := newChecker(d)
 	c.checkRules()

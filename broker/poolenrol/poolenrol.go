@@ -1,7 +1,10 @@
 // Package poolenrol decides whether a machine may enrol in a pool of autoscaled hosts, and under which name.
 //
-// It checks the host's token against the pool's provisioning keys or cloud identity, its networks and its names. It is
-// trusted code, and pure. Brokers, hosts and clients all use it; pam/pool is what the enrolling machine runs.
+// The machine's enrolment token must come from one of the pool's provisioning keys, or carry the pool's cloud identity.
+// It must also match the pool's networks and name pattern.
+//
+// This package is security-critical, and does no I/O. Brokers, hosts and clients all use it. The code that runs on the
+// enrolling machine is in pam/pool.
 package poolenrol
 
 import (
@@ -16,8 +19,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckToken refuses a host token unless the token's pool admits it under the current policy. It returns the deadline
-// for enrolling with the token.
+// CheckToken checks that the current policy lets a machine join a pool with this enrolment token. It returns the
+// deadline for enrolling with the token.
 func CheckToken(c policy.Chain, token statement.HostToken, o statement.Opened) (until statement.Time, err error) {
 	if err := CheckMember(c.Current(), token, o.Signers[0].Key); err != nil {
 		return 0, err
@@ -74,9 +77,11 @@ func Find(doc *policy.Document, name statement.PoolName, host statement.HostName
 	}
 }
 
-// InstanceName derives a pool host's name from the cloud provider's identity token, which is embedded in the host's
-// enrolment token. The identity token must be for the pool's workload identity, and must be bound to the signer's key.
-// InstanceName does not verify the cloud provider's signature.
+// InstanceName returns the host name for a cloud instance that enrols in a pool. The name comes from the cloud
+// provider's identity token, which is embedded in the enrolment token.
+//
+// InstanceName checks that the identity token is for the pool's workload identity, and is bound to the signer's key. It
+// does not verify the cloud provider's signature.
 func InstanceName(doc *policy.Document, token statement.HostToken, signer statement.Key) (statement.HostName, error) {
 	pool := doc.Pools[token.Pool]
 	if token.SignIn.IsZero() || token.Person != pool.By {

@@ -11,8 +11,8 @@ import (
 func Parse(text string) (*url.URL, error) {
 	proxy, err := url.Parse(text)
 	isHTTP := err == nil && (proxy.Scheme == "http" || proxy.Scheme == "https")
-	// With an unescaped /, ? or # in the password, the start of the password would be parsed as the port and leak into
-	// messages.
+	// Refuse a path, query or fragment, which may come from an unescaped /, ? or # in the password. In
+	// http://bob:123/abc@proxy, for example, "123" would be parsed as the port, and so leak into error messages.
 	if !isHTTP || proxy.Hostname() == "" || proxy.RequestURI() != "/" || proxy.Fragment != "" {
 		return nil, errors.New("invalid proxy URL: expected http://[USER:PASSWORD@]HOST:PORT, with special characters percent-encoded")
 	}

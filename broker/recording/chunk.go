@@ -16,15 +16,16 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// signedAs is the signature kind for chunk headers. It keeps a header from being accepted as any other signed message.
+// signedAs is the signature namespace for chunk headers. With a namespace of its own, a header's signature cannot be
+// passed off as that of another kind of message.
 const signedAs statement.Kind = "piece"
 
 // Size limits of a chunk, in bytes.
 const (
-	MaxEvents = 512 << 10         // the events before encryption
+	MaxEvents = 512 << 10         // total size of a chunk's events before encryption
 	maxSealed = MaxEvents + 8<<10 // after encryption; age adds about 100 bytes per recipient
 	maxHeader = 2 << 10
-	MaxPiece  = 768 << 10 // the whole chunk as JSON
+	MaxPiece  = 768 << 10 // size of the whole chunk as JSON, including its signed header
 )
 
 // Header is the part of a chunk that the host signs. It is not encrypted, so brokers can read it.
@@ -179,8 +180,11 @@ func (h Header) check() error {
 
 var word = text.LazyRegexp(`^[a-z][a-z0-9-]{0,31}$`)
 
-// Events decrypts the chunk. If no identity can decrypt it, the error is an *age.NoIdentityMatchError. Call Verify
-// first, because anyone can encrypt data for a recipient.
+// Events decrypts the chunk with one of the given private keys. If none fits, the error is an
+// *age.NoIdentityMatchError.
+//
+// Call Verify first. Decryption does not prove who wrote the chunk, because anyone can encrypt data with the public
+// key.
 func (p Piece) Events(identities ...age.Identity) ([]Event, error) {
 	plain, err := age.Decrypt(bytes.NewReader(p.Sealed), identities...)
 	if err != nil {

@@ -19,7 +19,7 @@ const (
 	KindBegin  Kind = 'b' // a Begin; the first event
 	KindOutput Kind = 'o' // bytes to the terminal, or to standard output
 	KindError  Kind = 'e' // bytes to standard error, unless it is a terminal
-	KindInput  Kind = 'i' // bytes from standard input, unless it is a terminal: keystrokes are never recorded
+	KindInput  Kind = 'i' // standard input that is not from a terminal; keystrokes are never recorded
 	KindResize Kind = 'r' // the terminal's size, such as 80x24
 	KindNote   Kind = 'n' // a line about a transfer, such as the name of a file
 	KindGap    Kind = 'g' // a Gap

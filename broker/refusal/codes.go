@@ -1,15 +1,18 @@
 package refusal
 
-// Code says why something was refused or ended. The audit log stores it with its arguments, so its meaning never
-// changes. A new rules version may add codes, but none is renamed or reused.
+// Code identifies why something was refused or ended, such as "role-missing". Codes and their arguments are stored in
+// the audit log, so a code must never be renamed, reused or given a new meaning. A new rules version may add codes.
 type Code string
 
 // codes defines every refusal code. The refusals that hosts make on their own are in package agent.
 //
-// Texts and hints are only displayed, so they may change, but two cases need the old wording kept. If the code exists
-// in rules version 4, copy it to fsm/rules4.go, because that version writes it into the audit log. If `pim-ssh policy
-// test` can produce the code, copy it to policy/simulate/formertexts.go, because users' scenarios quote it after
-// "because".
+// Texts and hints are only displayed, so you may reword them. In two cases you must first save the old wording.
+//
+// If the code exists in rules version 4, copy the old wording to fsm/rules4.go. That version writes the wording itself
+// into the audit log.
+//
+// If `pim-ssh policy test` can produce the code, copy the old wording to policy/simulate/formertexts.go. Users'
+// scenario files match it with the "because" key.
 var codes = map[Code]struct {
 	since int    // the rules version that introduced the code
 	args  string // the argument names, in the order that the audit log stores them

@@ -35,8 +35,9 @@ func (e *Error) Error() string { return e.Msg }
 // Unwrap returns the wrapped error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Refusef makes a refusal from free text, which must never reach the audit log: the state machine uses Refuse, which
-// has a code. The format and args are those of fmt.Errorf, including %w.
+// Refusef makes a refusal with a free-form message. The format and args are those of fmt.Errorf, including %w.
+//
+// Such a refusal has no code, and must never be written to the audit log. The state machine must use Refuse instead.
 func Refusef(kind Kind, hint, format string, args ...any) *Error {
 	err := fmt.Errorf(format, args...)
 	return &Error{Kind: kind, Msg: err.Error(), Hint: hint, Err: errors.Unwrap(err)}

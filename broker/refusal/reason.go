@@ -11,8 +11,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Reason says why something was refused or ended, in the form that the audit log stores: a code with its arguments, or
-// free text. Free text comes only from users and from rules version 4.
+// Reason says why something was refused or ended, in the form that the audit log stores. It is normally a code with
+// arguments. It is free text only if a user wrote it, or if it was logged under the old rules version 4.
 type Reason struct {
 	Text  string
 	Code  Code
@@ -20,7 +20,8 @@ type Reason struct {
 	Cause *Reason  // the underlying reason, whose text is appended
 }
 
-// codedReason is the encoding of a reason that has a code. A text is encoded as a JSON string.
+// codedReason is the JSON form of a Reason that has a code. A free-text Reason is encoded as a plain JSON string
+// instead.
 type codedReason struct {
 	Code  Code     `json:"code"`
 	Args  []string `json:"args,omitempty"`
@@ -67,8 +68,9 @@ type Wording struct {
 
 func (r Reason) wording() Wording { return r.WordedBy(math.MaxInt, nil) }
 
-// WordedBy returns the reason in the wording of a given rules version. The frozen map holds that version's texts and
-// hints where they differ from today's. A code unknown to that version is shown raw, with its arguments.
+// WordedBy returns the reason's text and hint as they were worded under the given rules version. The caller passes the
+// old wordings in the "frozen" map, and codes that are not in the map get today's wording. If the code did not exist
+// yet in that version, the text is just the code followed by its arguments.
 func (r Reason) WordedBy(rules int, frozen map[Code]Wording) Wording {
 	w := Wording{Text: r.Text}
 	if today, known := codes[r.Code]; known && today.since <= rules {
@@ -83,8 +85,10 @@ func (r Reason) WordedBy(rules int, frozen map[Code]Wording) Wording {
 	return w
 }
 
-// fill substitutes the arguments for {name} and {name:quoted}. The audit log stores them unquoted, because Go versions
-// differ in which characters they escape, and brokers may be built with different versions.
+// fill replaces the placeholders {name} and {name:quoted} in a text with the reason's arguments.
+//
+// Arguments are quoted here, and not before they are stored in the audit log. Go versions differ in which characters
+// they escape, so brokers built with different versions would otherwise log different bytes.
 func (r Reason) fill(text string) string {
 	var places []string
 	for i, name := range strings.Fields(codes[r.Code].args) {
@@ -95,8 +99,8 @@ func (r Reason) fill(text string) string {
 	return strings.NewReplacer(places...).Replace(text)
 }
 
-// Refusal turns a reason from the audit log back into an error. The error's hint normally comes from the reason's code.
-// Events written under rules version 4 stored a hint of their own, which the caller can pass in to be used instead.
+// Refusal turns a reason from the audit log back into an error. If hint is nil, the error gets the usual hint for the
+// reason's code. A non-nil hint is for old events from rules version 4, which stored their own hint.
 func (r Reason) Refusal(kind Kind, hint *string) *Error {
 	w := r.wording()
 	e := &Error{Kind: kind, Msg: w.Text, Hint: w.Hint, Reason: r}

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Limits of one page of activity.
+// Limits on the host reports in one response to GET /v1/activity/{id}.
 const (
 	reportsPerPage     = 1000
 	reportBytesPerPage = 1 << 20 // total payload size; a page may exceed it by one report
@@ -53,20 +53,20 @@ func reportsEnd(p statement.Proof) bool {
 	return summary.Body[statement.Report](p).What == statement.GrantEnded
 }
 
-// Special values of the "after" paging parameter, for clients older than rules version 7. They let later pages know
-// that an earlier page omitted activity.
+// Clients older than rules version 7 cannot read some reports, so the broker leaves those out. It remembers that it did
+// so with these special values of the "after" paging parameter, which the client sends back to get the next page.
 const (
-	afterOmission = 1 << 52   // a flag bit in "after": an earlier page left out reports that the client cannot read
-	afterLastPage = 1<<53 - 1 // the extra, final page that only tells the client that reports were left out
+	afterOmission = 1 << 52   // this bit is set in "after" once any page has left out reports
+	afterLastPage = 1<<53 - 1 // asks for an extra last page, which only warns that reports were left out
 )
 
-// activityForOlderClient returns a page of a grant's activity without the reports that an older client cannot decode.
-// No such client can decode the fields that rules version 7 added. Clients before version 6 also cannot decode chunk
-// hashes, batches and totals.
+// activityForOlderClient returns a page of a grant's activity for a client older than rules version 7. It leaves out
+// the reports that the client cannot decode, which are those with fields that version 7 added. For clients older than
+// version 6, it also leaves out recording hashes, batches of reports and session totals.
 //
-// The user must be warned if activity was left out, or if it is archived and the client cannot say so. To deliver that
-// warning, the last page links to one more page. The broker refuses that page, and the client prints the refusal as a
-// warning.
+// The user must be warned if activity was left out, or was archived and the client is too old to say so. To deliver the
+// warning, the broker pretends that there is one more page, and then refuses to serve that page. The client prints the
+// refusal as a warning.
 func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
 	if after == afterLastPage {
 		return api.Activity{}, broker.Refusef(broker.Invalid, "",
@@ -95,15 +95,16 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 	return page, err
 }
 
-// seesOnlyEnds reports whether the caller may verify a revocation, but must not learn what the user did. That applies
-// to the mobile approval server, and to a user who is eligible for an operator role but has no active grant of it.
+// seesOnlyEnds reports whether the caller may see only the hosts' reports that a grant has ended. That is enough to
+// verify a revocation, without revealing what the user did. It applies to the mobile approval server, and to users who
+// may request an operator role but do not hold it now.
 func (a personRead) seesOnlyEnds(id broker.GrantID) bool {
 	r, held := a.state.Request(id.Stem().Request())
 	return a.byPasskey || (held && !fsm.MaySeeActivity(a.doc, r.Asker(), r.Body.Role, a.signer))
 }
 
-// checkSeesActivity refuses a caller who may not see the grant. A reviewer may see it while the review is open, even
-// after the grant has left the state.
+// checkSeesActivity returns an error unless the caller may see a grant's activity. A reviewer may see it for as long as
+// the review is open, even if the grant ended so long ago that the state no longer holds it.
 func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	if r, held := a.state.Request(id.Stem().Request()); (held && a.concerns(r)) || (!a.byPasskey && a.state.MayReview(a.doc, id, a.signer)) {
 		return nil

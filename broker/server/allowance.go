@@ -19,9 +19,11 @@ const (
 
 // allowanceOf picks the rate limiter for a signed message, and the sender whose limit the message counts against.
 //
-// The sender is normally the signing key. SSO users and workload identities can get new keys at will, so they are
-// limited by identity instead. All of a provider's users who have no rights in the policy share one limit, because
-// there may be very many, and their messages can only be refused.
+// Each signing key normally has its own limit. SSO users and workload identities could evade that by creating new keys,
+// so each such identity has one limit for all its keys.
+//
+// SSO users who have no rights in the policy share a single limit per identity provider. There may be very many of
+// them, and their messages will be refused anyway.
 func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statement.Key,
 	signer fsm.Signer) (*ratelimit.Limiter, ratelimit.Sender) {
 	doc := state.Chain().Current()
@@ -45,8 +47,10 @@ func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statemen
 	}
 }
 
-// takeAllowance charges a signed message to its sender's rate limit. poolSource is set only for an enrolment in a pool,
-// which is also charged to its IPv6 /64.
+// takeAllowance counts a signed message against its sender's rate limit.
+//
+// If the message enrols a host in a pool, poolSource is the address that it came from, and otherwise zero. An enrolment
+// over IPv6 also counts against a limit for that address's /64 network.
 func (s *Server) takeAllowance(limiter *ratelimit.Limiter, who ratelimit.Sender, poolSource netip.Addr,
 	weight int) (refund func(), err error) {
 	if err := limiter.Take(who, s.now(), weight); err != nil {
@@ -66,8 +70,8 @@ func (s *Server) takeAllowance(limiter *ratelimit.Limiter, who ratelimit.Sender,
 	return func() { refundSender(); s.poolNetworks.Refund(network, weight) }, nil
 }
 
-// refusalSender returns the sender whose rate limit applies when this signer's refused message is written to the audit
-// log. Only SSO users who are blocked or have no rights are limited; for anyone else it returns "".
+// refusalSender picks the rate limit that caps how many of this signer's refused messages are written to the audit log.
+// The cap applies only to SSO users who are blocked or have no rights. For anyone else it returns "".
 //
 // Each blocked user has a limit of their own. With a shared limit, others could use it up and so keep that user's
 // attempts out of the audit log.
@@ -81,9 +85,11 @@ func refusalSender(state *fsm.State, signer fsm.Signer) ratelimit.Sender {
 	return ""
 }
 
-// refuseUnrecorded keeps a flood of refused commands out of the audit log. It does a dry run of the command, and
-// returns the refusal directly if the sender has exceeded the rate limit for logged refusals. It does the same for a
-// refusal that would not be logged anyway. Otherwise it returns nil, and the command goes to the cluster as usual.
+// refuseUnrecorded keeps a flood of refused commands out of the audit log, by refusing them before they reach the
+// cluster. It does a dry run to see whether the command would be refused.
+//
+// If so, it returns the refusal in two cases: the sender has had too many refusals logged, or this kind of refusal is
+// never logged. Otherwise it returns nil, and the command goes to the cluster as usual.
 func (s *Server) refuseUnrecorded(ctx context.Context, who ratelimit.Sender, command fsm.Command) error {
 	if who == "" {
 		return nil

@@ -104,8 +104,8 @@ const maxLargeAnswers = 4
 // sendLarge responds with the gzipped result of read(). It sends the HTTP status first, because clients do not wait
 // long for it. If read() fails, the client sees a truncated gzip stream.
 func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() ([]byte, error)) error {
-	// Apply the limit to the connection's real address. Server.source would let another broker name any address in a
-	// header, and so evade the limit.
+	// Limit concurrent downloads by the address of the TCP connection. Do not use Server.source, which believes a
+	// forwarding header from other brokers. A broker could put any address there to evade the limit.
 	from, _ := netip.ParseAddrPort(r.RemoteAddr)
 	release, err := s.takeSlot(r.Context(), s.sending, from.Addr())
 	if err != nil {
@@ -171,8 +171,9 @@ func (s *Server) peerHistory(w http.ResponseWriter, r *http.Request) (any, error
 	return nil, s.sendLarge(w, r, func() ([]byte, error) { return s.history.Export(first) })
 }
 
-// checkArchive checks an operator's signed message that says that events have been archived. It refuses the message if
-// its root hash contradicts this broker's audit log, so that the operator sees an error.
+// checkArchive checks the message with which an operator declares that old events have been archived. The message
+// includes the Merkle root hash of those events. If that hash does not match this broker's audit log, the message is
+// refused, so that the operator sees an error.
 //
 // If the hash cannot be checked, the message is accepted. That is safe because each broker checks the hash again before
 // it deletes any events.
@@ -202,9 +203,11 @@ type keptEvents struct {
 	leaves [][]byte
 }
 
-// eventsOrKept returns a page of events starting at index, the index of the next page, and a channel that is closed
-// when there are more events. If the event at index has been archived, the page instead holds the key blocks, unblocks
-// and requests from the archive snapshot.
+// eventsOrKept reads a page of events from the audit log, starting at index. It also returns the index at which the
+// next page starts, and a channel that is closed when there are more events.
+//
+// If the event at index has been archived, it returns one page that stands for all archived events. That page has only
+// the key blocks, unblocks and requests that the archive snapshot kept.
 func (s *Server) eventsOrKept(index uint64) (leaves [][]byte, end uint64, grown <-chan struct{}, err error) {
 	if index >= s.cluster.First() {
 		leaves, grown, err = s.cluster.Events(index, historyPage)

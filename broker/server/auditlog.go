@@ -69,9 +69,11 @@ func (s *Server) checkAuditLogAccess(r *http.Request, entries bool) error {
 	return s.checkAuditLogReader(r, func(*fsm.State) {})
 }
 
-// awaitCheckpoint waits briefly for the first checkpoint after the broker starts. A host does not count a heartbeat
-// without a checkpoint as contact, and might refuse users until the next one. The wait is limited, because hosts must
-// receive revocations even if no checkpoint can be published.
+// awaitCheckpoint waits briefly until a newly started broker has signed its first audit log checkpoint.
+//
+// A host treats a heartbeat as contact with a broker only if it carries a checkpoint. Without the wait, the host might
+// refuse users until the following heartbeat. The wait has a timeout, because hosts must receive revocations even if no
+// checkpoint can be published.
 func (s *Server) awaitCheckpoint(ctx context.Context) {
 	if s.published == nil {
 		return

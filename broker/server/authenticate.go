@@ -16,19 +16,19 @@ import (
 
 const hintSign = "use pim-ssh, which signs its API calls; check your setup with: pim-ssh account whoami"
 
-// signedRead is an API call whose signatures have been verified. The reader method checks against the state whether the
-// signer is a valid user.
+// signedRead is an API call whose signatures have been verified. That does not yet show that the signing key belongs to
+// a valid user. Call signedRead.reader to check that.
 type signedRead struct {
 	read    statement.Opened
 	body    statement.Read
-	session *statement.Opened // nil if the user's own key signed the read
+	session *statement.Opened // authorises a temporary key to sign the call; nil if the user's own key signed it
 	pattern string            // the matched route, as in http.Request.Pattern
 
-	// signedIn caches the verified identity of an SSO session, because a stream checks access again for every batch of
-	// events.
+	// signedIn caches who the SSO session belongs to. A stream checks access for every batch of events, and would
+	// otherwise verify the same SSO token each time.
 	signedIn fsm.Signer
-	// Trust is the value of State.LastChangeOfTrust when signedIn was cached. It shows whether the policy or an
-	// identity provider's keys have changed since then.
+	// trust is the value that State.LastChangeOfTrust had when signedIn was cached. If that value has changed, the
+	// policy or an identity provider's keys have changed, and the cache is out of date.
 	trust uint64
 }
 
@@ -113,9 +113,11 @@ func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personR
 	})
 }
 
-// reader identifies the user who signed an API call. They need either a key that the current policy lists, or an SSO
-// session. The call's signature only has to have been recent when the call arrived, but a session must still be valid
-// now.
+// reader identifies the user who signed an API call. The call must be signed with a key that the current policy lists,
+// or be part of a valid session, such as an SSO login.
+//
+// The two times differ for a long-lived stream. The call's signature must have been recent at the time "arrived",
+// whereas the session must still be valid at the time "now".
 func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.Signer, error) {
 	if err := state.CheckNotBlocked(cmp.Or(e.session, &e.read).Signers[0].Key); err != nil {
 		return fsm.Signer{}, err
@@ -137,8 +139,8 @@ func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.
 	return fsm.Signer{Person: person}, nil
 }
 
-// checkSession checks that the session is for this read's user and key and has not expired. It returns who signed the
-// session.
+// checkSession checks the signed session message that came with an API call. The session must name the same user as the
+// call, authorise the key that signed the call, and not have expired. It returns the user who opened the session.
 func (e *signedRead) checkSession(state *fsm.State, now statement.Time) (fsm.Signer, error) {
 	if err := checkDeployment(state.Chain(), e.session.Body.Header()); err != nil {
 		return fsm.Signer{}, err
@@ -184,7 +186,7 @@ func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, 
 		state.CheckAfterRestore(e.signedIn, session.Kind))
 }
 
-// checkFresh checks that a read is for this deployment and was signed within the last minute.
+// checkFresh checks that a signed API call is for this deployment, and was signed within the last minute.
 func checkFresh(chain policy.Chain, read statement.Opened, now statement.Time) error {
 	head := read.Body.Header()
 	if err := checkDeployment(chain, head); err != nil {

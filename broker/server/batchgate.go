@@ -21,10 +21,12 @@ const (
 	// allows one batch of the maximum size, or many small ones. That limits how long other messages wait behind
 	// batches.
 	batchBytesAtOnce = api.MaxStatementBody
-	// The timeouts of openBatch and awaitTurn. Their sum is less than a host's timeout. batchTurnWait is less than the
-	// time that a follower waits for the leader.
+	// How long a batch of host reports may wait to be verified (in openBatch), and then to be proposed to Raft (in
+	// awaitTurn). Both waits together end before the host gives up. The second wait also ends before a follower that
+	// forwarded the batch gives up.
 	batchOpenWait, batchTurnWait = 3 * time.Second, 2 * time.Second
-	// When its turn comes, a batch still waits up to batchYield for users' messages to be decided first.
+	// Just before a batch is proposed, it waits up to batchYield for users' messages in progress to finish. It checks
+	// for that every batchYieldCheck.
 	batchYield, batchYieldCheck = 50 * time.Millisecond, 2 * time.Millisecond
 )
 
@@ -45,7 +47,7 @@ func newBatchGate() *batchGate {
 // wrong guess is harmless, because it only decides which queue the message waits in. An unrecognised batch waits with
 // the single reports.
 func looksLikeBatch(body []byte) bool {
-	const headLength = 1024 // enough base64 to include the JSON field "what", which gives the report's kind
+	const headLength = 1024 // bytes of base64 to decode; enough to reach the "what" field, which gives the report's kind
 	encoded, _ := bytes.CutPrefix(body, []byte(`{"payload":"`))
 	// On error, the part decoded so far is returned.
 	head, _ := base64.StdEncoding.AppendDecode(nil, encoded[:min(len(encoded), headLength)])

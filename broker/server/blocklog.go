@@ -22,9 +22,11 @@ import (
 // blocksPerFrame keeps a frame below api.MaxFrame even if every signed message has the maximum size.
 const blocksPerFrame = 32
 
-// blockLog collects the signed key blocks and unblocks from the audit log, to send them to hosts. The state has neither
-// the signatures nor the unblocks. A separate goroutine reads the log, so no stream waits for it. After a restart it
-// resumes from the position saved in the history file.
+// blockLog collects the signed messages that block and unblock keys, so that they can be sent to hosts. It must read
+// them from the audit log, because the state keeps neither the signatures nor any unblocks.
+//
+// A background goroutine does the reading, so that hosts' streams never wait for the log. After a restart, the
+// goroutine resumes from the position that was saved in the history file.
 type blockLog struct {
 	start  sync.Once
 	newest atomic.Pointer[blockView]
@@ -45,7 +47,8 @@ type loggedBlock struct {
 	order broker.BlockOrder
 }
 
-// blockView returns the newest view. The first call starts a goroutine that follows the log until the server stops.
+// blockView returns the latest snapshot of the blocked and unblocked keys. The first call starts a goroutine that
+// updates the snapshot from the audit log until the server stops.
 func (s *Server) blockView() *blockView {
 	s.blocks.start.Do(func() {
 		s.blocks.newest.Store(&blockView{outdated: make(chan struct{})})
@@ -58,7 +61,7 @@ func (s *Server) followBlocks() {
 	newest := map[statement.Key]loggedBlock{}
 	changed := true
 	unlisted := map[statement.Key]loggedBlock{}
-	var revision uint64 // the last policy revision that was searched for the keys in the unlisted map
+	var revision uint64 // the policy revision in which we last looked for the blocked keys that are not yet in the policy
 	saved := cmp.Or(s.history.Blocks.Load(), &history.Blocks{})
 	var read [][]byte // the block and unblock events handled so far
 	for next := saved.End; ; {
@@ -91,7 +94,8 @@ func (s *Server) followBlocks() {
 
 		if err == nil {
 			for _, leaf := range leaves {
-				read = append(read, bytes.Clone(leaf)) // copy, so that the leaf does not keep its whole bundle in memory
+				// Copy the event. Its bytes are part of a large buffer of events, which could otherwise never be freed.
+				read = append(read, bytes.Clone(leaf))
 			}
 			s.history.Blocks.Store(&history.Blocks{Events: read, End: end})
 		}
@@ -120,9 +124,11 @@ func (s *Server) followBlocks() {
 	}
 }
 
-// moveListed moves the blocks whose key has now appeared in the policy from one map to the other. A key can be blocked
-// while the revision that adds it is still pending, but hosts refuse such a block. So the block's index is raised if
-// necessary, to send it to hosts after that revision.
+// moveListed moves a key block from the map "from" to the map "to" once the policy has listed the key.
+//
+// A key can be blocked while the revision that adds the key is still waiting. Hosts refuse a block for a key that they
+// do not know, so they must get that revision first. To ensure that order, the block's event index is raised to at
+// least that of the revision.
 func moveListed(state *fsm.State, from, to map[statement.Key]loggedBlock) {
 	for key, b := range from {
 		if listedAt, isListed := state.FirstListed(key); isListed {
@@ -187,13 +193,14 @@ func (v *blockView) from(index uint64) int {
 
 // blockFeed tracks which blocks have been sent on one host's stream.
 type blockFeed struct {
-	digest statement.Hash // digest of the blocks that the host had when it connected
+	digest statement.Hash // hash of the list of blocked keys that the host had when it connected
 	begun  bool           // the first frame was sent
-	next   uint64         // the host has every block before this event index
+	next   uint64         // the host already has all key blocks that were logged before this event index
 }
 
-// blockFeedOf returns a blockFeed for sending key blocks on a host's stream. It returns nil if the stream gets no
-// blocks: it belongs to a user, a removed host, or a host that is too old to send api.HeaderBlocks.
+// blockFeedOf returns a blockFeed, which tracks the key blocks sent on a stream. Only enrolled hosts get key blocks, so
+// it returns nil for a user or a removed host. It also returns nil for a host whose release is too old to send
+// api.HeaderBlocks.
 func blockFeedOf(who streamReader, r *http.Request) *blockFeed {
 	digest, err := statement.ParseHash(r.Header.Get(api.HeaderBlocks))
 	if host, is := who.(*hostReader); !is || err != nil || host.removal != nil {
@@ -202,8 +209,9 @@ func blockFeedOf(who streamReader, r *http.Request) *blockFeed {
 	return &blockFeed{digest: digest}
 }
 
-// sendBlocks sends the blocks and unblocks that the host lacks, and returns a channel that is closed when there are
-// more. It never runs ahead of the stream's events, because the host needs the preceding policy revisions first.
+// sendBlocks sends the key blocks and unblocks that the host lacks, and returns a channel that is closed when there are
+// more. It holds a block back until the stream has sent all earlier events, because the host first needs the policy
+// revisions among them.
 func (st *stream) sendBlocks() (<-chan struct{}, error) {
 	feed := st.blocks
 	if feed == nil {

@@ -12,12 +12,13 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// breakglassPerPage is the number of break-glass sessions in one response. Each has two reports of at most
-// statement.MaxPayload.
+// breakglassPerPage is the maximum number of break-glass sessions in one response. Each session includes two host
+// reports, and each report can be as large as statement.MaxPayload.
 const breakglassPerPage = 50
 
-// breakglassSessions answers GET /v1/entries, which lists break-glass and console sessions. The state has only the indexes of
-// their reports, which are read from the audit log after the state's lock is released.
+// breakglassSessions answers GET /v1/entries, which lists break-glass and console sessions. The state says only where
+// the hosts' reports about them are in the audit log. The reports themselves are read after the state's lock is
+// released.
 func (s *Server) breakglassSessions(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var open []fsm.BreakglassSession
 	if err := s.readAsCaller(r, func(a personRead) error {

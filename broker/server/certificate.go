@@ -12,9 +12,10 @@ import (
 	"pim-ssh/certs/signer"
 )
 
-// grant answers GET /v1/grants/{id}. While the grant is waiting or active, its holder also gets a certificate for each
-// key whose CertificateIssued event is committed. They are signed after the state's lock is released, because the CA
-// may be a slow device.
+// grant answers GET /v1/grants/{id}. If the caller holds the grant and it has not ended, the response includes SSH
+// certificates. A key gets a certificate only once its CertificateIssued event is in the audit log.
+//
+// The certificates are signed after the state's lock is released, because the CA key may be on a slow device.
 func (s *Server) grant(a personRead) (any, error) {
 	found, err := a.find("grant", a.state.FindGrant, true)
 	if err != nil {
@@ -29,8 +30,8 @@ func (s *Server) grant(a personRead) (any, error) {
 	return afterUnlock(func() (any, error) { return s.withCertificates(view, issue) }), err
 }
 
-// granted returns the grant and its newly issued certificates, for the response to the holder's message. On any error
-// it returns nil, and the client fetches them separately.
+// granted returns the grant and the SSH certificates that a user's message has just produced, so that the response to
+// that message can include them. On any error it returns nil, and the client fetches them in a separate call.
 func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantView {
 	if outcome.Grant == "" {
 		return nil

@@ -24,7 +24,7 @@ type neededChecks struct {
 	hook      hook.Question
 	code      string // the TOTP or recovery code to check, if any
 	sealed    []byte
-	isRequest bool              // a request's source address is logged for the new_network alert
+	isRequest bool              // the message is a request, so log its source address for the new_network alert
 	enrolment *statement.Factor // set if the message enrols a new TOTP secret
 }
 
@@ -69,16 +69,17 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	return q
 }
 
-// needsNewestState reports whether the leader's checks of a message, such as the TOTP check, need a linearizable read
-// of the state. They do if stale state could give a wrong result, because the checks are not repeated when the message
-// is committed.
+// needsNewestState reports whether the leader must do a linearizable read of the state before it runs its own checks on
+// a message, such as the TOTP check. That is necessary whenever stale state could change the result. A wrong result
+// would never be corrected, because these checks are not repeated when the message is committed.
 func needsNewestState(body statement.Body, q *neededChecks) bool {
 	switch b := body.(type) {
 	case statement.Request:
 		return b.Code != ""
 	case statement.Decision:
-		// q is nil for a denial, and if the request being decided was not found. A missing request may only mean that
-		// the state is stale, because a follower can already have shown that request to the approver.
+		// q is nil if the decision is a denial, or if its request was not found. In the second case our state may just
+		// be stale, because a follower can show a new request to an approver before we have applied it. So look again
+		// with the newest state.
 		return b.Code != "" || q == nil
 	}
 	return q != nil
@@ -86,8 +87,9 @@ func needsNewestState(body statement.Body, q *neededChecks) bool {
 
 // findSeed looks up the user's encrypted TOTP secret, and clears q.code if the code must not be checked.
 //
-// A TOTP code is skipped if the message needs none, or if the user's TOTP is locked. A recovery code is checked even
-// then, so that it is used up: the audit log will reveal the code whatever the outcome.
+// A TOTP code is not checked if the message needs no code, or if the user's TOTP is locked. A recovery code is checked
+// even in those cases, because checking it uses it up. It must not stay valid, since the audit log will show the code
+// whatever the outcome.
 //
 // No code is checked if the policy does not list the signing key. Otherwise an identity provider could impersonate a
 // listed user, and lock their TOTP by sending wrong codes.
@@ -124,9 +126,9 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 		return j, nil
 	}
 	if len(q.sealed) > 0 && (of == nil || !of.Right) {
-		// The user is replacing their TOTP secret, but gave no valid code for the old one, so do not check the code for
-		// the new one. An attacker could otherwise submit a copy of the old encrypted secret as the new one, and use
-		// that check to test guesses.
+		// The user is replacing their TOTP secret, but gave no valid code for the old secret. Stop before checking the
+		// code for the new secret. Otherwise an attacker could submit a copy of the old encrypted secret as the "new"
+		// secret, and learn from that check whether a guessed code is right.
 		j.Old = of
 		return j, nil
 	}
@@ -142,7 +144,8 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	return j, nil
 }
 
-// askHook calls the role's hook, but only if a preview shows that the message would otherwise be accepted.
+// askHook asks the role's hook, an external service, whether to allow a message. It first does a dry run, and skips the
+// call unless the message would pass all other checks.
 func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Command) (*broker.HookVerdict, error) {
 	if q.role.Hook == nil {
 		return nil, nil

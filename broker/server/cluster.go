@@ -33,8 +33,8 @@ type Member interface {
 // Seat is one of raft's members.
 type Seat struct {
 	Name statement.BrokerName
-	// Disk is the ID of the member's storage. It is empty for one of the cluster's initial brokers that still has its
-	// original disk.
+	// Disk is the random ID of the member's storage. It is empty if the broker was one of the cluster's first members
+	// and its disk has never been replaced.
 	Disk  statement.Disk
 	Votes bool
 }
@@ -181,8 +181,8 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 	return slices.SortedFunc(maps.Values(views), func(a, b api.BrokerView) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// stays reports whether a Raft member is one of the cluster's initial brokers and should remain a member. It should if
-// the policy still lists it and it has not been removed from the cluster.
+// stays reports whether a Raft member is one of the cluster's initial brokers, is still listed in the policy, and has
+// not been removed from the cluster.
 func (all clusterState) stays(seat Seat) bool {
 	_, listed := all.chain.Current().Brokers[seat.Name]
 	return seat.Disk == "" && listed && !all.removed(seat.Name, "")
@@ -192,7 +192,7 @@ func (all clusterState) removed(name statement.BrokerName, disk statement.Disk) 
 	return slices.ContainsFunc(all.removals, func(r fsm.RemovedDisk) bool { return r.Name == name && r.Disk == disk })
 }
 
-// askAll fetches each broker's status and adds it to that broker's view.
+// askAll fetches each broker's status, and copies it into that broker's element of views.
 func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStatus, views []api.BrokerView) {
 	ask := make([]statement.BrokerName, len(views))
 	for i, view := range views {

@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkClusterChange consults the other brokers before a change that could stop them: raising the rules version or
-// removing a broker. The state machine cannot check this, because it does not know what each broker's build supports.
-// Only the leader calls it.
+// checkClusterChange checks that raising the rules version or removing a broker would not stop the cluster. It does so
+// by contacting the other brokers. The state machine cannot make this check, because it does not know which versions
+// each broker's build supports. Only the leader calls checkClusterChange.
 func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) error {
 	if command.Kind != fsm.RaiseRules && command.Kind != fsm.ChangeCluster {
 		return nil
@@ -44,8 +44,8 @@ func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) er
 	}
 }
 
-// checkRulesKnown refuses a rules version unless every member confirms support for it, because a member without support
-// would stop.
+// checkRulesKnown checks that every broker in the cluster responds and supports the given rules version. A broker would
+// stop if the cluster moved to a version that its build does not support.
 func (s *Server) checkRulesKnown(ctx context.Context, chain policy.Chain, seats []Seat, rules int) error {
 	var names []statement.BrokerName
 	for _, seat := range seats {

@@ -47,9 +47,9 @@ type connection struct {
 	admittedBy    *hostQueue // set during the TLS handshake if the client is a host
 
 	// The fields below are used only during the TLS handshake.
-	releaseSlot func()      // releases the slot that limitHandshakes took
+	releaseSlot func()      // frees this connection's place among the concurrent handshakes; see limitHandshakes
 	timeout     *time.Timer // aborts the handshake when it fires
-	sentAhead   bool        // sendAhead has sent a byte early, which the next Write must skip
+	sentAhead   bool        // the first byte of the next Write was already sent by sendAhead, so skip it
 }
 
 // add registers a new connection. If a limit is reached and nothing can be evicted, it closes the connection and
@@ -84,8 +84,8 @@ func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room 
 		if here := p.from[share.Prefix]; here != nil && here.open >= share.Limit {
 			from = here.idle
 			isFull = true
-			// Stop at the narrowest limit that is full. Evicting one of its connections also makes room under the wider
-			// limits, such as the total.
+			// Evict from the smallest full group: the address before its /64, and either before all connections. That
+			// also makes room in each larger group.
 			break
 		}
 	}

@@ -9,8 +9,9 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// compareDestinations sets DestinationProblems for the reachable brokers that can become the leader. Only the leader
-// sends notifications, so a mistake on another broker would otherwise show only after an election.
+// compareDestinations compares the notification settings of the brokers that could become the leader, and stores any
+// problems in their DestinationProblems fields. It skips unreachable brokers. Only the leader sends notifications, so a
+// mistake on another broker would otherwise go unnoticed until that broker is elected.
 func (s *Server) compareDestinations(ctx context.Context, doc *policy.Document, cluster api.Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -56,7 +57,9 @@ func destinationProblem(name string, own api.Deliveries, all map[int]api.Deliver
 		return "lacks the destination " + name
 	case destination.Invalid:
 		return "cannot use the destination " + name + ": " + destination.Error
-	case margin <= 0 && destination.Checksum != "": // brokers of release 0.4.0 send no checksum
+	// This broker's settings are not those of the majority. Brokers of release 0.4.0 send no checksum, so their
+	// settings cannot be compared.
+	case margin <= 0 && destination.Checksum != "":
 		return "has a different URL or filter for the destination " + name
 	}
 	return ""

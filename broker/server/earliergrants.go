@@ -6,9 +6,10 @@ import (
 	"pim-ssh/broker"
 )
 
-// earlier answers GET /v1/earlier/{id} with the earlier grants of the user who made that request. An approver sees them
-// only while the request is pending. Approvers therefore cannot browse other users' histories at will, because they
-// cannot file a request in someone else's name.
+// earlier answers GET /v1/earlier/{id} with the earlier grants of the user who made that request.
+//
+// An approver may see those grants only while the request is pending. That keeps approvers from browsing other users'
+// histories at will, because only the user can create such a request.
 func (s *Server) earlier(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := broker.RequestID(r.PathValue("id"))
 	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesEarlier(id) }); err != nil {

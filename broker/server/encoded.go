@@ -22,8 +22,8 @@ type encodedPolicies struct {
 // is unusually large (see Chain.IsLong).
 const maxEncoded = 10 << 20
 
-// policy returns a signed policy revision as JSON. If the unpack argument is a non-zero Chain, a packed revision is
-// first expanded to its full form.
+// policy returns a signed policy revision as JSON. To expand a revision that is stored as a delta, pass its chain as
+// "unpack". With the zero Chain, the revision is encoded as it is.
 func (s *encodedPolicies) policy(proof statement.Proof, unpack policy.Chain) ([]byte, error) {
 	return s.cached(cacheKey(proof, unpack), func() ([]byte, error) {
 		return json.Marshal(unpack.Whole(proof), json.Deterministic(true))
@@ -54,9 +54,9 @@ func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, e
 	return line()
 }
 
-// cacheKey returns the cache key for a signed policy revision. It includes the signatures, because the same payload can
-// have different effects. Signed by custodians, it takes effect after a delay; signed by stewards, it can take effect
-// immediately.
+// cacheKey returns the cache key for a signed policy revision. The key includes the signatures, because copies of a
+// revision with different signers are not interchangeable. A copy that custodians signed takes effect after a delay,
+// whereas a copy that stewards signed can take effect immediately.
 func cacheKey(proof statement.Proof, unpack policy.Chain) string {
 	key := proof.Hash().String() + unpack.Deployment().String()
 	for _, signature := range proof.Signatures {

@@ -65,7 +65,8 @@ func (s *Server) forwardTo(r *http.Request, leader policy.Broker, body []byte) (
 	return answer, err
 }
 
-// cancelWhenReplaced cancels with errLeaderReplaced as soon as another broker leads, until ctx ends.
+// cancelWhenReplaced polls for a change of leader until ctx ends. As soon as another broker is the leader, it calls
+// cancel with errLeaderReplaced.
 func (s *Server) cancelWhenReplaced(ctx context.Context, leader policy.Broker, cancel context.CancelCauseFunc) {
 	look := time.NewTicker(leaderCheckEvery)
 	defer look.Stop()

@@ -17,10 +17,12 @@ import (
 )
 
 const (
-	handshakesAtOnce  = 64                     // handshakes that may compute their signature concurrently
-	handshakeSlotWait = 500 * time.Millisecond // a caller that waited longer has probably given up or dialled again
+	handshakesAtOnce = 64 // how many TLS handshakes may do their expensive cryptography at once
+	// handshakeSlotWait is how long a handshake may wait for its turn. After that, the client has probably given up or
+	// reconnected.
+	handshakeSlotWait = 500 * time.Millisecond
 
-	recordTypeHandshake = 22 // the first byte of a server's answer (RFC 8446, 5.1)
+	recordTypeHandshake = 22 // TLS record type "handshake", the first byte of the server's response (RFC 8446, 5.1)
 )
 
 var errTooManyHandshakes = errors.New("too many TLS handshakes are in progress")

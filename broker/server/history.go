@@ -29,8 +29,9 @@ func (s *Server) updateHistory(ctx context.Context) error {
 	return s.history.CatchUp(ctx)
 }
 
-// addHistory adds details from the audit log to a request's view: the results of the broker's checks when it was filed,
-// and whether it is the first of its kind or came at an unusual hour.
+// addHistory adds details from the audit log to the API's description of a request. It adds whether the user has never
+// had this role before, and whether the hour is unusual. It also adds the results of the checks that the broker made
+// when the request was filed.
 func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 	known, _ := s.history.Request(r.ID)
 	view.First = known.First
@@ -65,7 +66,8 @@ func operatorOrAuditor(a personRead) error {
 	return a.requireAdmin(broker.Refuse(broker.Denied, "alerts-not-allowed", a.person))
 }
 
-// requireAdmin accepts auditors and operators. See broker.RequireAdmin.
+// requireAdmin returns nil if the caller is an auditor or operator now. If they could become one by requesting a role,
+// the error says so. Anyone else gets the error passed as "otherwise".
 func (a personRead) requireAdmin(otherwise error) error {
 	return broker.RequireAdmin(a.doc, a.person, otherwise, statement.Auditor, statement.Operator)
 }

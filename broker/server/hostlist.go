@@ -65,8 +65,8 @@ func (s *Server) searchHosts(a personRead) (any, error) {
 	}), nil
 }
 
-// describeHosts returns the views of hosts. A host was last seen at its last report in the log, or when this broker last
-// served its stream.
+// describeHosts converts hosts to their form in the API. It sets LastSeen to the later of two times: the host's last
+// report in the audit log, and this broker's last contact with the host over its stream.
 func (s *Server) describeHosts(doc *policy.Document, hosts []*fsm.EnrolledHost, seesAll bool) (views []api.HostView) {
 	for _, host := range hosts {
 		view := api.HostView{
@@ -82,8 +82,8 @@ func (s *Server) describeHosts(doc *policy.Document, hosts []*fsm.EnrolledHost, 
 	return views
 }
 
-// addCeilings marks the hosts that have reached their daily limit for reports. It takes the state's lock again, but
-// only for one page of hosts.
+// addCeilings sets CeilingUntil for each host that has reached its daily limit for reports, to the time at which the
+// limit resets. It must take the state's lock again, but only briefly, because views holds just one page of hosts.
 func (s *Server) addCeilings(r *http.Request, seesAll bool, views []api.HostView) error {
 	if !seesAll || len(views) == 0 {
 		return nil

@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// These constants set how fast hostQueue admits connecting hosts. A quota is the number of hosts per CPU in one round.
-// Opening a host's stream takes about 1 ms of CPU time, so even maxQuota uses only half of a round.
+// These constants set how fast hostQueue admits connecting hosts. It admits them in rounds, and the quota is how many
+// hosts it admits per CPU in each round. Opening a host's stream takes about 1 ms of CPU time, so even at maxQuota that
+// work takes only 12 ms of a 25 ms round.
 const (
 	roundEvery   = 25 * time.Millisecond
-	lateAfter    = 10 * time.Millisecond // shorter delays are common even on an idle virtual machine
+	lateAfter    = 10 * time.Millisecond // a round delayed longer signals overload; even idle VMs have shorter delays
 	starvedAfter = 50 * time.Millisecond
 	minQuota     = 1.5
 	maxQuota     = 12.0
@@ -24,24 +25,24 @@ const (
 // hostQueue paces new connections from hosts, so that thousands of them at once cannot delay Raft or users. A timer
 // starts a round every roundEvery, and each round admits a quota of hosts.
 //
-// If a round starts late, the CPUs are overloaded, so the quota is halved. Each round that starts on time raises it a
-// little. A very late round admits only one host. Otherwise the hosts that are already connected would miss their
-// heartbeats and reconnect too.
+// If a round starts late, the CPUs are overloaded, so the quota is halved. Each round that starts on time raises the
+// quota a little. If a round is very late, it admits only one host. Any more load would delay the heartbeats to the
+// connected hosts, and they would all reconnect too.
 //
-// The newest host goes first, because the oldest is about to give up, and the work for it would be wasted. Networks take
-// turns, so that a flood from one of them does not keep the others out.
+// The host that arrived last is admitted first. The one that has waited longest is about to time out, so serving it
+// would be wasted work. Source networks take turns, so that a flood from one network does not keep the others out.
 type hostQueue struct {
 	processors float64
 
 	mu        sync.Mutex // guards the fields below, and every waitingHosts
 	quota     float64
 	left      int                            // how many more hosts this round admits
-	nextRound chan struct{}                  // closed when the next round starts; nil while no round is scheduled
+	nextRound chan struct{}                  // closed when the next group of hosts is admitted; nil if no timer is running
 	turns     list.List                      // round-robin queue of *waitingHosts; the front is served next
 	byNetwork map[netip.Prefix]*waitingHosts // the same waitingHosts, indexed by network
 }
 
-// waitingHosts are the hosts that wait at one IPv4 address or IPv6 /64.
+// waitingHosts holds the queued hosts that are connecting from one IPv4 address or IPv6 /64.
 type waitingHosts struct {
 	network netip.Prefix
 	turn    *list.Element // this network's position in hostQueue.turns
@@ -102,7 +103,7 @@ func (q *hostQueue) remove(hosts *waitingHosts, place *list.Element) {
 	}
 }
 
-// schedule makes sure that there is a next round. The caller holds mu.
+// schedule starts the timer for the next round of admissions, unless it is already running. The caller holds mu.
 func (q *hostQueue) schedule() {
 	if q.nextRound != nil {
 		return
@@ -110,8 +111,8 @@ func (q *hostQueue) schedule() {
 	q.nextRound = make(chan struct{})
 	due := time.Now().Add(roundEvery)
 	time.AfterFunc(roundEvery, func() {
-		// Go runs a timer's goroutine ahead of others. Yield to the back of the run queue, so that the delay measured
-		// below shows how busy the CPUs are.
+		// We estimate the CPU load from how late this function runs. But Go lets a timer's goroutine run ahead of other
+		// waiting goroutines, which would hide the load. So first go to the back of the run queue.
 		runtime.Gosched()
 		q.startRound(time.Since(due))
 	})
@@ -162,9 +163,9 @@ func (q *hostQueue) awaitRound() {
 	}
 }
 
-// inRounds wraps a handler so that, while hosts are queueing to connect, their HTTP requests start together at
-// hostQueue's next round. Each request needs a query to the leader, and requests that start together can share one
-// query. Users' requests do not wait.
+// inRounds wraps a handler so that hosts' HTTP requests are handled in groups while many hosts are connecting. Each
+// request waits until hostQueue next admits hosts. That saves work, because every request needs a query to the leader,
+// and requests that start together share one query. Users' requests do not wait.
 func inRounds(handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		if c := connectionIn(r.Context()); c != nil && c.admittedBy != nil {

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostReportsPage is the number of hosts in one response. Each has two reports of at most statement.MaxPayload.
+// hostReportsPage is the maximum number of hosts in one response. Each host has two reports, and each report can be as
+// large as statement.MaxPayload.
 const hostReportsPage = 50
 
 // seesAllHosts reports whether the caller may see the reports of all hosts. They are sensitive, because they reveal
@@ -34,8 +35,9 @@ func (a personRead) seesBlocks() bool {
 	return a.seesAllHosts() || (!a.byPasskey && a.doc.MayBe(statement.Operator, a.person))
 }
 
-// hostReports answers GET /v1/standing with each host's newest reports. The state has only their indexes, so they are
-// read from the audit log after the state's lock is released.
+// hostReports answers GET /v1/standing with each host's newest reports on its readiness and standing privileges. The
+// state says only where those reports are in the audit log. The reports themselves are read after the state's lock is
+// released.
 func (s *Server) hostReports(_ http.ResponseWriter, r *http.Request) (any, error) {
 	answer := api.HostReports{}
 	var hosts []*fsm.EnrolledHost
@@ -68,8 +70,9 @@ func (s *Server) hostReports(_ http.ResponseWriter, r *http.Request) (any, error
 	return answer, nil
 }
 
-// hostPage returns the host in the "host" parameter, or a page of the hosts that follow "after". A page has one extra
-// host if there are more.
+// hostPage returns the hosts that the URL's query asks for. With ?host=NAME, that is one host. Otherwise it is a page
+// of hosts, starting after ?after=NAME. If further pages exist, the result has one host more than hostReportsPage, so
+// that the caller can tell.
 func (a personRead) hostPage() ([]*fsm.EnrolledHost, error) {
 	query := a.request.URL.Query()
 	if query.Has("host") && query.Has("after") {

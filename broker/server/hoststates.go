@@ -18,8 +18,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Each host sends its state to the broker that serves its stream. That broker keeps the newest one in memory, and
-// nowhere else: a host sends it again on every new stream.
+// Each host sends its live status (a hoststate.State) to the broker that it is connected to. That broker keeps the
+// newest status in memory only. There is no need to save it, because the host sends its status again whenever it
+// reconnects.
 
 const (
 	stateLife = time.Hour // how long the last state of a silent host is kept
@@ -59,8 +60,8 @@ func (h *hostStates) put(host statement.HostName, heard heardState) {
 	}
 }
 
-// of returns the full states of the named hosts. If hosts is empty, it returns the states of all hosts, with minor
-// findings reduced to a count by withEssentialFindings.
+// of returns the latest live status of each named host, with all its findings. If no hosts are named, it returns the
+// status of every host, but then only counts minor findings instead of listing them.
 func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardState {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -127,9 +128,10 @@ func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) 
 	})
 }
 
-// readStates stores the status updates that a host sends, until its stream ends. Each update also marks the host as
-// recently seen. A successful write to the host does not, because writes to a hung agent keep succeeding for a long
-// time.
+// readStates stores the status updates that a host sends, until its stream ends.
+//
+// It also sets the time at which the host was last seen. Only data from the host proves that it is alive, because our
+// writes to a hung agent keep succeeding for a long time.
 func (s *Server) readStates(ctx context.Context, host statement.HostName, lines *bufio.Scanner) {
 	lines.Buffer(make([]byte, 256), hoststate.MaxLine)
 	heard := heardState{since: time.Now()}

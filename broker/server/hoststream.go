@@ -18,7 +18,7 @@ import (
 type hostReader struct {
 	identity   statement.Key
 	now        func() statement.Time
-	lastSeen   *lastSeen // nil if the host sends its state, because readStates then updates lastSeen
+	lastSeen   *lastSeen // where to record contact; nil if the host sends status updates, which readStates records
 	host       statement.HostName
 	rules      int // the cluster's rules version at the last checkAccess
 	knownRules int // the newest rules version that the host supports
@@ -26,10 +26,10 @@ type hostReader struct {
 	// newest is the hash of the host's newest policy revision, which it sends in api.HeaderPolicy. It is zero for older
 	// hosts, which cannot read revisions that are packed as deltas.
 	newest statement.Hash
-	chain  policy.Chain // the policy at the last checkAccess
+	chain  policy.Chain // the policy history as of the latest call of checkAccess
 
-	// ceilingUntil is when the host's daily report limit resets. It is set only if checkAccess last found the limit
-	// reached.
+	// ceilingUntil is zero unless the host has reached its daily limit for reports. It is then the time at which the
+	// limit resets. Each call of checkAccess updates it.
 	ceilingUntil statement.Time
 
 	// removal is set if the host was removed. The host then gets only this signed message and the policy revisions to
@@ -44,7 +44,8 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 	h.chain = state.Chain()
 	enrolled, known := state.HostOf(h.identity)
 	if former, was := state.RemovedHost(h.identity); was {
-		// Copy the proof, because &former.Removal would cause a heap allocation for every host.
+		// Copy the removal. Taking &former.Removal would make the variable escape to the heap, which costs an
+		// allocation even for hosts that were not removed.
 		h.removal = new(former.Removal)
 		if h.removalSent {
 			return state.CheckNotRemoved(h.identity)
@@ -55,7 +56,8 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 		return broker.Refusef(broker.Denied, api.HintUnknownHost, "no enrolled host has the key %s",
 			h.identity.Fingerprint())
 	}
-	// The host was renamed, and this stream has skipped the events for its new name.
+	// If the host has been renamed, end the stream so that the host reconnects. This stream selected events by the old
+	// name, so it has skipped those for the new name.
 	if h.host != "" && h.host != enrolled.Name {
 		return broker.Refusef(broker.Unavailable, "try again in a moment", "%s has enrolled again as %s", h.host,
 			enrolled.Name)
@@ -145,11 +147,12 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 	return frames
 }
 
-// framesBefore returns the frames to send just before a new policy revision. A revision can make existing requests by
-// label cover this host, for example by changing the host's labels. The frames tell the host about those requests.
+// framesBefore returns the frames to send just before a new policy revision. The revision may change the host's labels,
+// for example, so that existing requests for those labels now cover this host. The frames tell the host about those
+// requests.
 //
-// They carry the event index before the revision's. If the stream breaks before the revision arrives, the host
-// therefore resumes from there and gets them again.
+// Each frame carries the index of the event just before the revision. If the stream breaks before the revision arrives,
+// the host resumes from that index, and so gets all these frames again.
 func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame {
 	adopted, isRevision := ev.(*event.PolicyAdopted)
 	if !isRevision || h.removal != nil {
@@ -162,9 +165,11 @@ func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame 
 	return frames
 }
 
-// needsGrant reports whether a host must still be told about a grant when its stream starts. It uses the audit log to
-// decide whether the grant has expired, because this broker's clock may be wrong. A slow clock would make it send an
-// expired grant, and a fast clock would make it omit a revocation.
+// needsGrant reports whether a host must still be told about a grant when its stream starts.
+//
+// It relies on the audit log to say whether the grant has expired, because this broker's clock may be wrong. With a
+// slow clock, the broker would send grants that have expired. With a fast clock, it would think that a revoked grant
+// had expired, and not tell the host of the revocation.
 func (h *hostReader) needsGrant(state *fsm.State, r fsm.Request) bool {
 	if r.Dossier.Ended == nil {
 		return r.ClosedAt == 0
@@ -235,20 +240,22 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 		return e.Grant.Stem(), true
 	case *event.RequestWithdrawn:
 		return e.Request.Stem(), true
-	// Hosts must learn of a denial. Otherwise the request and a later approval would still look like a valid grant to
-	// them.
+	// Hosts must learn of a denial. Otherwise, if someone approved the request later, a host would accept the request
+	// and that approval as a valid grant.
 	case *event.RequestDenied:
 		return e.Request.Stem(), true
 	case *event.RequestExpired:
-		// An empty Why means that the request simply timed out. Hosts need not be told, because they can see that from
-		// the request's own expiry time.
+		// Tell hosts only if the event gives a reason. Without a reason, the request simply timed out, which hosts can
+		// work out from the expiry time in the request.
 		return e.Request.Stem(), !e.Why.IsZero()
 	}
 	return "", false
 }
 
-// frame converts an event to a frame for this host, or returns false if the event does not concern the host. It must
-// return false for any host outside audienceOf(ev), because streams skip such events.
+// frame converts an event to a stream frame for this host. It returns false if the event does not concern the host.
+//
+// Keep it consistent with audienceOf. A stream skips an event if its host is not in audienceOf(ev), so frame must
+// return false in that case too.
 func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:

@@ -27,8 +27,8 @@ type gathered struct {
 	newest     map[statement.HostName]api.HeardState
 	unanswered []string // the brokers that gave no answer
 	whole      bool     // keep each host's full list of findings, instead of only counting the minor ones
-	// Older is true if some broker runs a release before 0.3.0, which does not keep host states. A host that nobody has
-	// heard from may then be connected to that broker.
+	// older is true if some broker runs a release before 0.3.0, which does not track the live status of hosts. A host
+	// without a status may then be working fine, and just be connected to that broker.
 	older bool
 }
 
@@ -57,7 +57,8 @@ func (g *gathered) isComplete(hosts []*fsm.EnrolledHost) bool {
 	})
 }
 
-// sendsNoState reports whether a host's last report was by a release that sends no state.
+// sendsNoState reports whether the host's agent is too old to send live status updates (release 0.1 or 0.2). It takes
+// the agent's version from the host's last readiness report.
 func sendsNoState(h *fsm.EnrolledHost) bool {
 	return h.Readiness != nil && hoststate.PolicyVersionOfRelease(h.Readiness.Version) != 0
 }
@@ -134,8 +135,8 @@ func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
 		why = "it is not connected to any broker"
 	}
-	// Prefer the audit log if it says that the host only observes. The live state may be out of date, because an agent
-	// that stops sends a readiness report but no final state.
+	// If the host's last readiness report in the audit log says that it is not enforcing, believe that report over the
+	// live status. An agent that shuts down sends a last readiness report, but does not update its live status.
 	if h.Readiness != nil && h.Readiness.Mode == statement.Observing {
 		state.Mode = statement.Observing
 	}
@@ -230,8 +231,8 @@ func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return answer, nil
 }
 
-// addUnready adds a host to the answer unless it is ready. It hides the details of a finding that would show the
-// requester how to get access without a grant.
+// addUnready adds a host to the answer if the host is not enforcing, refuses the role or has other problems. If the
+// problem is a way to get access without a grant, the details are left out, so that the requester does not learn how.
 func addUnready(answer *api.Unready, host statement.HostName, state hoststate.State, role statement.RoleName,
 	withCauses bool) {
 	i := slices.IndexFunc(state.Findings, func(c hoststate.Finding) bool { return c.RefusesRole(role) })
@@ -252,12 +253,14 @@ func addUnready(answer *api.Unready, host statement.HostName, state hoststate.St
 	}
 }
 
-// lastTally returns a host's newest signed report count if an operator is removing that host, and otherwise nil.
-// Auditors need the count to verify that the audit log has all of the host's reports.
+// lastTally returns the newest signed message in which a host says how many reports it has made. When the host is
+// removed, auditors need that number to verify that the audit log has all of its reports. The result is nil unless the
+// given key, which signed the removal, is an operator's.
 func (s *Server) lastTally(ctx context.Context, name statement.HostName, key statement.Key) *statement.Proof {
 	var doc *policy.Document
 	var hosts []*fsm.EnrolledHost
-	_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { // on error, the host is removed without a count
+	// Ignore errors. The result is then nil, and the host is removed without the number of its reports.
+	_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) {
 		doc = state.Chain().Current()
 		if host, isEnrolled := state.Host(name); isEnrolled && state.Rules() >= feature.VerifiedHostRemovals && doc.OperatorKey(key) {
 			hosts = append(hosts, &host)

@@ -12,12 +12,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostWaker reads the log once for the streams of all hosts, and wakes those that an event may concern. Otherwise each
-// of ten thousand streams would read each of ten thousand reports.
+// hostWaker reads the audit log on behalf of all hosts' streams, and wakes only the streams that an event may concern.
+// Without it, every stream would read every event. If 10,000 hosts each sent one report, that would be 100 million
+// reads.
 //
-// It is only an optimisation. Each stream decides for itself what its host gets, and before each heartbeat it reads all
-// events that the waker has not examined. A waker that falls behind therefore delays a frame until the next heartbeat
-// at most.
+// It is only an optimisation, because each stream still decides for itself what to send. Before each heartbeat, a
+// stream also reads any events that the waker has not reached yet. So if the waker falls behind, a host gets its events
+// at the next heartbeat at the latest.
 type hostWaker struct {
 	mu     sync.Mutex // guards all fields, and also subscription.first and subscription.end
 	byHost map[statement.HostName]map[*subscription]struct{}
@@ -29,8 +30,9 @@ type hostWaker struct {
 type subscription struct {
 	waker *hostWaker
 	woken chan struct{}
-	// [first, end) is the range of events that may concern the host and that the stream has yet to read. It covers only
-	// events that the waker has examined. The range is empty if end == 0.
+	// The stream must still read the events with indexes in [first, end), because the waker found that they may concern
+	// the host. If end is 0, there are no such events. The range says nothing about events that the waker has not
+	// reached yet.
 	first, end uint64
 }
 
@@ -151,9 +153,10 @@ func (s *Server) audiences(ctx context.Context, events []event.Event) []audience
 	return found
 }
 
-// wake wakes hosts' streams for the events in [w.next, end). audiences[i] says which hosts to wake for the i-th event;
-// if the slice is too short, the remaining events wake all hosts. It does nothing if ctx has ended, because a new
-// wakeHosts goroutine may have taken over.
+// wake tells hosts' streams about the new events from index w.next up to, but not including, end. The audiences slice
+// says which hosts each event concerns, in order. Events beyond the end of the slice wake all hosts.
+//
+// It does nothing if ctx has ended, because another wakeHosts goroutine may be in charge of w by then.
 func (w *hostWaker) wake(ctx context.Context, audiences []audience, end uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -168,7 +171,8 @@ func (w *hostWaker) wake(ctx context.Context, audiences []audience, end uint64) 
 	}
 }
 
-// wakeOne wakes an audience for the events in [w.next, end). The caller holds mu.
+// wakeOne tells the streams of the given hosts to read the events in [w.next, end), and then advances w.next to end.
+// The caller holds mu.
 func (w *hostWaker) wakeOne(a audience, end uint64) {
 	hosts := slices.Values(a.hosts)
 	if a.all {

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostStreams tracks each host's newest open stream by the host's identity key, in order to detect cloned machines.
-// Each value is a channel. If another machine starts up with the same key, identityUse sends its address on that
+// hostStreams helps to detect cloned machines. It maps each host's identity key to a channel that belongs to the host's
+// newest open stream. If another machine starts with the same key, identityUse sends that machine's address on the
 // channel.
 type hostStreams struct{ byIdentity sync.Map }
 

@@ -28,8 +28,8 @@ const (
 	keyPipeWeight   = 20  // cost in a ratelimit.Limiter: a burst of 30 per host, then one every 2 s
 	keyPipeDialTime = 4 * time.Second
 	keyPipeLife     = 15 * time.Second
-	maxToProvider   = 32 << 10 // bytes: a handshake and one request
-	maxFromProvider = 1 << 20  // bytes: certificates and a key set
+	maxToProvider   = 32 << 10 // bytes sent; enough for a TLS handshake and one HTTP request
+	maxFromProvider = 1 << 20  // bytes received; enough for TLS certificates and the provider's keys
 )
 
 // keyPipes limits the tunnels through which hosts fetch identity provider keys: how many are open at once, and how
@@ -39,7 +39,8 @@ type keyPipes struct {
 	byHost ratelimit.Limiter
 }
 
-// keyPipe connects an enrolled host to the address of an issuer's keys, until either side closes or a limit is reached.
+// keyPipe opens a TCP tunnel from an enrolled host to the server that publishes an identity provider's signing keys.
+// The tunnel lasts until either side closes it, or its time or size limit is reached.
 func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	identity, _ := hostKey(r)
 	keys, err := s.addressOfKeys(r.Context(), identity, statement.IssuerName(r.PathValue("issuer")))

@@ -36,7 +36,7 @@ func (s *Server) Shed() map[string]uint64 {
 	}
 }
 
-// Shed returns how many connections of each kind did not get their turn for a handshake.
+// Shed returns how many connections of each kind were dropped because too many TLS handshakes were in progress.
 func (l *Listener) Shed() map[string]uint64 {
 	return map[string]uint64{
 		"host_connection": l.hostsShed.Load(),

@@ -27,7 +27,8 @@ func (s *Server) askForLinks(ctx context.Context, doc *policy.Document, cluster 
 			if b.Name == cluster.AnsweredBy {
 				b.Reaches = s.reaches(ctx)
 			} else if b.Reachable {
-				b.Reaches, _ = s.peers.Reaches(ctx, doc.Brokers[b.Name]) // on error, that broker's links are left unchecked
+				// Ignore errors. We then just do not know which other brokers that broker can reach.
+				b.Reaches, _ = s.peers.Reaches(ctx, doc.Brokers[b.Name])
 			}
 		})
 	}

@@ -15,8 +15,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// login answers GET /v1/login/{hash}/{host} with a grant's status on a host. The request's full hash serves as the
-// credential. A caller without it learns only the policy's revision, which is public.
+// login answers GET /v1/login/{hash}/{host} with a grant's status on a host. The call is not signed. Instead, the
+// caller must know the full hash of the access request, which acts as a password. With a wrong hash, the response has
+// only the current policy revision, which is public.
 func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	hash, err := statement.ParseHash(r.PathValue("hash"))
 	if err != nil {
@@ -87,7 +88,7 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	}
 
 	refusal := unready.Refusing[0]
-	if lacksKeys.What != "" { // report both problems, because fixing one leaves the other
+	if lacksKeys.What != "" { // the host has two problems; report both, because both must be fixed
 		refusal.What = lacksKeys.What + "; also, " + refusal.What
 		refusal.Next = lacksKeys.Next + "; then " + refusal.Next
 	}

@@ -54,7 +54,8 @@ func (s *Server) readMailbox(_ http.ResponseWriter, r *http.Request) (any, error
 	return s.mailboxes.Get(id, s.now())
 }
 
-// reply accepts one reply from anyone who knows the mailbox's ID.
+// reply stores a new host's or user's reply to the invitation in a mailbox. The caller only needs to know the mailbox's
+// ID. Each mailbox accepts one reply.
 func (s *Server) reply(_ http.ResponseWriter, r *http.Request) (any, error) {
 	body, err := readMailBody(r)
 	if err != nil {

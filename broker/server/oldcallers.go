@@ -55,7 +55,7 @@ func withoutNewerFields(value reflect.Value, rules int) reflect.Value {
 		}
 	case reflect.Struct:
 		for field, content := range result.Fields() {
-			since, _ := strconv.Atoi(field.Tag.Get("since")) // 0 if the field has no "since" tag
+			since, _ := strconv.Atoi(field.Tag.Get("since")) // the rules version that added the field; 0 without a tag
 			if since > rules {
 				content.SetZero()
 			} else if field.IsExported() {

@@ -6,12 +6,13 @@ import (
 	"pim-ssh/broker"
 )
 
-// passkeyRoutes are the only routes open to a session that a passkey signed. The mobile approval server holds that
-// session's key, and must not gain an auditor's or operator's access through it.
+// passkeyRoutes are the only routes that can be used after a login with a passkey. In such a session, the mobile
+// approval server holds the key that signs API calls. That server must not gain the rights of an auditor or operator
+// who logs in.
 var passkeyRoutes = []string{"GET /v1/whoami", "GET /v1/inbox", "GET /v1/requests", "GET /v1/requests/{id}",
 	"GET /v1/grants", "GET /v1/grants/{id}", "GET /v1/unready/{id}", "GET /v1/hosts", "GET /v1/host-search",
 	"GET /v1/earlier/{id}", "GET /v1/early-ends",
-	"GET /v1/activity/{id}"} // for passkey sessions, this route returns only the reports that a grant has ended
+	"GET /v1/activity/{id}"} // with a passkey, shows only that hosts have ended a grant, not what the user did
 
 // byPasskey reports whether the API call belongs to a session that the user opened with a passkey.
 func (e *signedRead) byPasskey() bool { return e.session != nil && e.session.Signers[0].ByPasskey() }

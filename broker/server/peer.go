@@ -32,11 +32,11 @@ func (s *Server) peerIndex(_ http.ResponseWriter, r *http.Request) (any, error) 
 	return answer, err
 }
 
-// peerSum returns the running hash of the audit log up to an index. Another broker uses it to verify events that it has
-// fetched from any source.
+// peerSum sends another broker the running hash of the audit log up to an index. With that hash, the other broker can
+// verify its copy of those events, wherever it got them from.
 //
-// It works without a leader, because the caller may have to catch up before a leader can be elected. That is safe
-// because the audit log contains only committed events.
+// peerSum answers even while there is no leader, because the caller may have to catch up before a leader can be
+// elected. That is safe because the audit log contains only committed events.
 func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
 	of, _, err := number(r, "of")
 	if err != nil {

@@ -16,13 +16,14 @@ import (
 // as long as they remain auditors.
 type personReader struct {
 	read signedRead
-	// opened is when the call that opened the stream was verified. The call's signature only has to be recent at that
-	// time. The user's key or session must stay valid for as long as the stream is open.
+	// opened is when the API call that opened the stream was verified. That call's signature only needs to have been
+	// recent then, so it does not expire while the stream runs. The user's key or session, however, must stay valid for
+	// as long as the stream is open.
 	opened  statement.Time
 	now     func() statement.Time
 	log     func(index uint64) ([][]byte, uint64, <-chan struct{}, error) // reads the audit log; set to Server.eventsOrKept
 	signer  fsm.Signer
-	doc     *policy.Document // the policy at the last checkAccess
+	doc     *policy.Document // the policy as of the latest call of checkAccess
 	auditor bool
 
 	requests map[broker.Stem]bool // the user's own requests that this stream has seen
@@ -53,7 +54,8 @@ func (p *personReader) openingFrames(*fsm.State, uint64) []api.Frame { return ni
 // replays the events that they missed.
 func (p *personReader) canResume(uint64) bool { return true }
 
-// resumingFrames returns nil, because users see restores as ordinary events.
+// resumingFrames returns nil. Hosts need a special frame about a restore from backup, but on a user's stream a restore
+// is an ordinary event.
 func (p *personReader) resumingFrames(*fsm.State) []api.Frame { return nil }
 
 func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
@@ -97,8 +99,9 @@ func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
 	return p.isRequester(state, stem)
 }
 
-// isActor reports whether the user whom an event names is the user who reads this stream. If the reader is known only
-// through SSO, a matching name is not enough: the same SSO identity must also have signed the event's message.
+// isActor reports whether actor, the user named in an event, is this stream's user. For a user who is listed in the
+// policy, comparing names is enough. For an SSO user, the event's message must also have been signed by the same SSO
+// identity.
 func (p *personReader) isActor(actor statement.Person, e event.Event) bool {
 	if actor != p.signer.Person || p.signer.Listed() {
 		return actor == p.signer.Person
@@ -160,13 +163,13 @@ func (p *personReader) readLeaf(leaf []byte) error {
 	return err
 }
 
-// streamedTo says whose streams an event is sent to. It returns a user who gets the event, and a request whose
-// requester also gets it. Either may be empty.
+// streamedTo says which users, apart from auditors, should get an event on their streams. They are the returned user,
+// and whoever made the returned request. Either result may be empty.
 func streamedTo(e event.Event) (statement.Person, broker.Stem) {
 	subject := summary.SubjectOf(e)
 	switch e.(type) {
 	case *event.FactorReset, *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
-		return subject.Person, "" // send it to the affected user, if any, not to the operator who acted
+		return subject.Person, "" // the affected user, if any, gets the event; the operator who acted does not
 	case *event.EntryReviewed, *event.RenewalAsked, *event.FactorEnrolled, *event.StatementRefused, *event.EpochBegun,
 		*event.HostRemoved:
 		return subject.By, ""

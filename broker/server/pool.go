@@ -17,11 +17,11 @@ import (
 // (Pool.Silence) of any pool, divided by poolRounds.
 const poolRounds = 10
 
-// silences records how long this leader has not heard from each pool host, by identity key.
+// silences maps each pool host's identity key to how long the host has been out of contact.
 //
-// It adds up the intervals between checks instead of reading a clock, and is discarded when the broker loses
-// leadership. Time during which brokers were down, frozen or without a leader therefore does not count against any
-// host.
+// A host must not be removed because the brokers were down, frozen or without a leader. The times are therefore not
+// read from a clock. Instead, each check adds its planned interval. For the same reason, the map is discarded when this
+// broker stops being the leader.
 type silences map[statement.Key]time.Duration
 
 // DropSilentHosts removes pool hosts that have stopped responding. It acts only on the leader, and runs until ctx ends.
@@ -32,8 +32,9 @@ func (s *Server) DropSilentHosts(ctx context.Context) {
 	}
 }
 
-// lookForPoolHosts adds the last interval to each unresponsive pool host's time of silence. It removes the hosts that
-// reach their pool's limit. It returns the updated times and the interval until the next check.
+// lookForPoolHosts checks once which pool hosts are out of contact, and removes those that have reached their pool's
+// timeout. The "before" map says how long each host had been out of contact at the previous check, and "pause" is the
+// interval since then. It returns the updated map and the interval until the next check.
 func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause time.Duration) (silences, time.Duration) {
 	s.lastSeen.forgetPoolHosts(s.member.Chain().Current(), s.now().Add(-statement.MaxPoolToken))
 	doc, hosts := s.poolHostsAsLeader(ctx)
@@ -63,7 +64,9 @@ func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause ti
 			break
 		}
 		for _, dropped := range some {
-			delete(now, dropped.Identity) // restart the timeout, in case the host enrols again before the next check
+			// Forget how long the host was out of contact. If it enrols again before the next check, its timeout must
+			// start from zero.
+			delete(now, dropped.Identity)
 		}
 	}
 	return now, shortest.Std() / poolRounds

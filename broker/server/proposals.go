@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures, and when the current one
-// arrived.
+// proposals answers GET /v1/proposals. It returns the proposed policy revision that is waiting for stewards'
+// signatures, if any. It also says when the brokers received the revision that is now in force.
 func (s *Server) proposals(a personRead) (any, error) {
 	// Anyone who may block users may also see the proposed revision. They need it because blocking a user must also
 	// block any keys that the proposal would add for that user.

@@ -22,9 +22,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The leader's schedule for fetching an identity provider's keys. Anyone can trigger a fetch by sending a token with an
-// unknown key, so those fetches are rate-limited. The burst is more than one, so that a stray token just before a key
-// rotation does not make real users wait.
+// These constants set when the leader fetches an identity provider's signing keys.
+//
+// A token with an unknown key triggers an extra fetch. Anyone can send such a token, so extra fetches are rate-limited.
+// The limit allows several in a row. If it allowed only one, a stray token just before the provider rotates its keys
+// would use that one up, and real users would have to wait.
 const (
 	keysLookEvery  = 2 * time.Second // how often to check for new issuers and due fetches
 	keysFetchEvery = 3600            // seconds between routine fetches
@@ -33,10 +35,11 @@ const (
 	keysAskedEvery = time.Minute     // interval between such fetches after the burst
 )
 
-// A message whose SSO token has an unknown key waits while the identity provider's keys are fetched. These constants
-// limit that wait, because waiting messages count towards maxFiling and could crowd out messages that do not use SSO.
+// If a message's SSO token is signed with an unknown key, the message waits while the identity provider's keys are
+// fetched. These constants limit how long and how many messages may wait. A broker handles only maxFiling messages at
+// once, so waiting messages could otherwise block those that do not use SSO.
 const (
-	keysWaitTimeout = 2 * time.Second // shorter than a follower's timeout for the leader
+	keysWaitTimeout = 2 * time.Second // ends before a follower that is waiting for the leader's answer gives up
 	maxKeysWaiters  = maxFiling / 4
 )
 
@@ -103,8 +106,8 @@ func (s *Server) FetchProviderKeys(ctx context.Context) {
 	}
 }
 
-// start marks the key sources that are due for a fetch as running, and returns them. It forgets any source that is not
-// in the given set.
+// start returns the identity providers' key URLs that are due for a fetch, and marks their fetches as running. The
+// "named" set holds the URLs that are still in use. The state of any other URL is deleted.
 func (p *providers) start(named map[policy.KeySource]bool, now statement.Time) map[policy.KeySource]*keySource {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -150,8 +153,8 @@ func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *k
 	source.fetch = &keyFetch{done: make(chan struct{})}
 }
 
-// FailingIssuers says for each issuer whose keys this broker fetches whether the last fetch failed. Only the leader
-// fetches any.
+// FailingIssuers reports, for each identity provider with a key URL, whether this broker's last attempt to fetch the
+// keys failed. Only the leader fetches keys.
 func (s *Server) FailingIssuers() map[statement.IssuerName]bool {
 	issuers := s.member.Chain().Current().Issuers
 	failing := map[statement.IssuerName]bool{}
@@ -207,7 +210,9 @@ func (s *Server) peerProviderKeys(_ http.ResponseWriter, r *http.Request) (any, 
 	return struct{}{}, s.awaitKeys(r.Context(), statement.IssuerName(r.PathValue("issuer")), statement.Time(issued))
 }
 
-// awaitKeys waits until the issuer's keys in the audit log were fetched more recently than a token's issue time.
+// awaitKeys refreshes an identity provider's signing keys for a token that was issued at the given time, and waits
+// until they are in the audit log. It returns immediately if the keys have already been fetched since the token was
+// issued.
 func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issued statement.Time) error {
 	from := s.member.Chain().Current().Issuers[name].KeySource()
 	if from.URL == "" {
@@ -248,15 +253,16 @@ func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issue
 
 var errKeysJustFetched = errors.New("the brokers will not fetch its keys again for at least a minute")
 
-// ask returns the fetch to wait for, and schedules one if none is running or due. It returns nil if a fetch cannot
-// help, and an error if the rate limit is reached.
+// ask requests fresh keys from an identity provider, and returns the fetch for the caller to wait on. If a fetch is
+// already running or due, it returns that fetch. Otherwise it schedules an extra fetch, or returns an error if the rate
+// limit forbids that. It returns nil if the keys were already fetched after the token was issued.
 func (p *providers) ask(from policy.KeySource, issued, now statement.Time) (*keyFetch, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	source := p.source(from)
 	switch {
-	// The keys were last fetched after the token was issued, so fetching again cannot help. The token's key was either
-	// withdrawn or never valid.
+	// We have fetched the keys since the token was issued, and the token's key was not among them. The provider has
+	// withdrawn that key or never had it, so fetching again cannot help.
 	case issued.Add(broker.MaxAhead) < source.fetchedAt:
 		return nil, nil
 	case source.running || now >= source.nextAt:

@@ -56,8 +56,9 @@ func (s *Server) readAsCaller(r *http.Request, look func(personRead) error) erro
 	})
 }
 
-// afterUnlock computes a response after Server.read has released the state's lock, so that it does not delay decisions.
-// It may use an fsm.HostList and the policy, but not personRead.state.
+// afterUnlock is a function that a handler can return instead of a response. Server.read calls it after releasing the
+// state's lock, so that slow work does not delay the state machine. The function must not use personRead.state, but may
+// use the policy and an fsm.HostList that the handler obtained earlier.
 type afterUnlock func() (any, error)
 
 // packedAtOnce limits a response to about as many revisions as a client can verify in a few seconds, so that it can

@@ -24,13 +24,15 @@ const (
 // Rank is 1 for Low to 3 for High, and 0 for no level.
 func (l Level) Rank() int { return 1 + slices.Index([]Level{Low, Medium, High}, l) }
 
-// Risk rates a role by the policy alone. It cannot know what an account or a script can do on a host.
+// Risk says how dangerous a role is, and why. The rating uses only the policy, which does not show what an account or a
+// script can really do on a host.
 type Risk struct {
 	Level Level
 	Why   string
 }
 
-// RiskOf rates a role by the most dangerous thing that it gives. It is the zero value for a role that the policy lacks.
+// RiskOf rates a role by the most dangerous access that the role gives. It returns the zero Risk if the policy has no
+// such role.
 func RiskOf(doc *policy.Document, name statement.RoleName) Risk {
 	role, known := doc.Roles[name]
 	if !known {
@@ -67,8 +69,8 @@ func RiskOf(doc *policy.Document, name statement.RoleName) Risk {
 	return Risk{Low, "gives no account other than the user's own"}
 }
 
-// ShellAccounts returns the accounts as which a role's holder can run any command, by SSH or sudo, sorted. The holder's
-// own account is not among them.
+// ShellAccounts returns the accounts in which a role's holder can run arbitrary commands, either by logging in with SSH
+// or through sudo. The result is sorted, and leaves out the holder's personal account.
 func ShellAccounts(role policy.Role) []statement.Account {
 	accounts := slices.Clone(role.Accounts)
 	for _, rule := range role.Sudo {
@@ -93,8 +95,9 @@ func startsPager(command policy.Command) bool {
 	return !slices.Contains(words, "--no-pager") && (program == "journalctl" || (program == "systemctl" && slices.ContainsFunc(words, prints)))
 }
 
-// sharedWithRoot looks for a role that gives root through sudo from one of the given accounts, on the same hosts. It
-// returns the account and that role.
+// sharedWithRoot checks whether one of the given accounts is also used to become root on this role's hosts. That is so
+// if some role's holders log in to the account (its sudo_from), and get root from there with sudo. It returns the
+// account and the name of that role, or empty strings.
 func sharedWithRoot(doc *policy.Document, role policy.Role, accounts []statement.Account) (statement.Account, statement.RoleName) {
 	found := map[statement.RoleName]statement.Account{}
 	for name, other := range doc.Roles {

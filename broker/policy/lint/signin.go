@@ -43,8 +43,10 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 }
 
 // untrustedOpeners warns if a compromised identity provider could obtain a role without anyone's help, and the role's
-// "trusts" list does not accept that risk. Document.Check normally refuses such a role. It misses the case where the
-// policy lists one provider's keys under several provider names.
+// "trusts" list does not accept that risk.
+//
+// Document.Check already refuses most such roles. This warning covers a case that Check misses: the policy lists the
+// same signing keys under several provider names, so one provider can act as another.
 func (l *linter) untrustedOpeners(path []string, name statement.RoleName) {
 	providers := l.exposure.Providers(name)
 	for _, issuer := range slices.Sorted(maps.Keys(providers)) {
@@ -56,7 +58,8 @@ func (l *linter) untrustedOpeners(path []string, name statement.RoleName) {
 	}
 }
 
-// partialReview warns if a role's access review does not cover its directory groups or workload identities.
+// partialReview warns if a role has a periodic access review, and SSO groups or workload identities may request the
+// role. The review leaves those out, because it covers only users who are listed in the policy.
 func (l *linter) partialReview(path []string, role policy.Role) {
 	var left []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(role.AskerNames()))) {
@@ -104,8 +107,8 @@ func givesRoot(role policy.Role) string {
 	return ""
 }
 
-// shortSignIns warns if an SSO session or token expires before the longest grant that the role allows. The requester's
-// session must also cover the wait for approvals.
+// shortSignIns warns if an SSO session or token is too short for the role's longest grant. A grant cannot outlast the
+// session. The requester's session must therefore last through both the wait for approvals and the grant itself.
 func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 	role := l.doc.Roles[name]
 	check := func(what string, lasts statement.Seconds, waits bool) {

@@ -32,7 +32,7 @@ type source struct {
 	name    statement.RoleName
 	slots   int
 	factor  policy.FactorKind
-	openers []statement.IssuerName // issuers that could obtain the role alone
+	openers []statement.IssuerName // identity providers that, if compromised, could obtain the role without help
 }
 
 // weaker reports whether the role needs fewer approvals than the other role, or the same number and weaker MFA.
@@ -40,8 +40,9 @@ func (g source) weaker(than source) bool {
 	return g.slots < than.slots || (g.slots == than.slots && than.factor.StrongerThan(g.factor))
 }
 
-// furtherOpener returns an identity provider that, if compromised, could obtain g's role without help but could not
-// obtain the other role. It returns "" if there is none.
+// furtherOpener looks for an identity provider that g's role trusts more than the other role does. If that provider
+// were compromised, it could obtain g's role without help, but not the other role. The result is "" if there is no such
+// provider.
 func (g source) furtherOpener(than source) statement.IssuerName {
 	for _, issuer := range g.openers {
 		if !slices.Contains(than.openers, issuer) {
@@ -66,17 +67,21 @@ func (g source) requirement() string {
 	return needs
 }
 
-// maxOverlaps limits the number of warnings about pairs of roles. That many warnings would have a common cause.
+// maxOverlaps limits the number of warnings that one role is weaker than another. If there are this many, they have a
+// common cause, and listing more would not help.
 const maxOverlaps = 100
 
-// weakerRoles warns if users can bypass a strict role through another that gives the same access on some of the same
-// hosts with fewer approvals, weaker MFA or more trust in an identity provider. Emergency roles are exempt, because
-// they do so on purpose and raise an alert.
+// weakerRoles warns if users can bypass a strict role by requesting a weaker role that gives the same access on some of
+// the same hosts. A role is weaker if it needs fewer approvals, needs weaker MFA, or puts more trust in an identity
+// provider.
+//
+// Emergency roles get no warning, because they are meant as a bypass, and using them raises an alert.
 func (l *linter) weakerRoles() {
 	providers := sources(l.doc)
 	reported := map[[2]statement.RoleName]bool{}
 	for _, p := range slices.SortedFunc(maps.Keys(providers), comparePrivileges) {
-		// A role that allows all commands as the account, or a login to the account, also gives this privilege.
+		// Collect the roles that give the privilege p. Include those that give it implicitly, by allowing all sudo
+		// commands as p's account, or a login to that account.
 		all := slices.Concat(providers[p], providers[privilege{p.account, policy.All}], providers[privilege{p.account, ""}])
 		for _, weak := range all {
 			l.weakerRole(p, weak, providers[p], reported)
@@ -87,7 +92,8 @@ func (l *linter) weakerRoles() {
 	}
 }
 
-// weakerRole compares one role with those that give the same privilege.
+// weakerRole warns if the role "weak" is easier to obtain than one of the roles in "providers", which all give the
+// privilege p. It warns only once for each pair of roles.
 func (l *linter) weakerRole(p privilege, weak source, providers []source,
 	reported map[[2]statement.RoleName]bool) {
 	for _, strong := range providers {

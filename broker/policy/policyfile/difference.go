@@ -22,8 +22,8 @@ func Difference(old, new *policy.Document) []string {
 // ShortDifference is a compact form of Difference, for display in a terminal. Users who get the same right to a role
 // share a line, and a new role's default durations are left out.
 //
-// It also returns a summary, which names the changed roles and counts all other changes except the policy's new expiry
-// date.
+// It also returns a summary. The summary names the roles that changed, and gives only the number of other changes. The
+// policy's new expiry date is not counted as a change.
 func ShortDifference(old, new *policy.Document) (lines, summary []string) {
 	c := compare(old, new, shortened)
 	for _, verb := range slices.Sorted(maps.Keys(c.roles)) {
@@ -121,16 +121,17 @@ func compare(old, new *policy.Document, how layout) *changes {
 type changes struct {
 	old, new     *policy.Document
 	lines        []string
-	dangers      map[string]danger // how dangerous each line's change is; nil except in the "ranked" layout
+	dangers      map[string]danger // maps each line to its danger level; nil unless lines are to be sorted by danger
 	fields       []roleField
 	memberCache  map[memberKey][]string
 	changedCache map[[2]string][2][]string
 
-	short      bool
-	roles      map[string][]statement.RoleName // changed roles, keyed by "adds", "removes" or "affects"
-	summarised int                             // number of lines about roles or the expiry date
+	short bool
+	roles map[string][]statement.RoleName // changed roles, keyed by "adds", "removes" or "affects"
+	// How many lines are about roles or the expiry date; the summary counts only the other lines.
+	summarised int
 
-	lastRight    string // the right that addRight reported last
+	lastRight    string // the text that addRight last wrote after a user's name, such as " can now request db-admin"
 	lastRightEnd int    // len(lines) just after lastRight was added
 }
 
@@ -356,8 +357,9 @@ func custodianQuorum(b *policy.Breakglass) string {
 	return fmt.Sprintf("%d of %d", b.Needed, len(b.Custodians))
 }
 
-// pins reports each operator key that gets a new list of valid host enrolments and removals (see policy.Pin). A list
-// stays in force even if later revisions omit it, so an omitted list is not reported as a change.
+// pins reports changes to Document.Pins, where stewards list which host enrolments and removals from an operator's key
+// are genuine. It reports only new and changed lists. Dropping a list is not a change, because a list stays in force
+// even if later revisions omit it.
 func (c *changes) pins() {
 	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
 		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {

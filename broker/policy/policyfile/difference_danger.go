@@ -17,7 +17,7 @@ const (
 	harmless       danger = -1
 	changesRoot    danger = 1 // any change to a role that leads to root
 	changesControl danger = 2 // a change to admins, brokers, identity providers, break-glass or alerts
-	opensRoot      danger = 3 // root without approval
+	opensRoot      danger = 3 // a change that lets users get root without approval
 )
 
 // DifferenceForAlert is Difference, optionally with the most dangerous changes first.
@@ -30,7 +30,7 @@ func DifferenceForAlert(old, new *policy.Document, byDanger bool) []string {
 	return c.lines
 }
 
-// rankFrom assigns a danger level to c.lines[start:], except for lines that already have a level.
+// rankFrom gives the danger level d to every line from the index start on. A line that already has a level keeps it.
 func (c *changes) rankFrom(start int, d danger) {
 	if !c.needsRank(start) {
 		return

@@ -48,7 +48,8 @@ type right struct {
 	eligibilities []policy.Eligibility
 }
 
-// rights reports how each user's right to a role changes: first the new rights, then the lost ones.
+// rights reports who gains and who loses one right to a role, such as the right to request it. Gains come first. The
+// "now" and "no" arguments are the phrases to print, such as "can now request" and "can no longer request".
 func (c *changes) rights(role statement.RoleName, now, no string, before, after right) {
 	old := bounds(c.old, before.eligibilities)
 	new := bounds(c.new, after.eligibilities)
@@ -72,8 +73,9 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 	c.lines = append(c.lines, lost...)
 }
 
-// boundsOf describes the dates and hosts to which a user's right to a role is limited, with one string per eligibility.
-// If the user also has the right without limits, the result is []string{""}, where "" means "no limit".
+// boundsOf describes the date and host limits on one user's right to a role. It returns one string for each of the
+// user's eligibility entries, such as " until 2026-12-24T12:00:00Z". If any entry has no limits, the others do not
+// matter, and the result is a single empty string.
 func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[string][]string,
 	person string) []string {
 	_, free := slices.BinarySearch(c.members(d, names), person)
@@ -83,7 +85,8 @@ func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[s
 	return []string{""}
 }
 
-// bounds describes the limits of each user's eligibilities, such as " until 2026-12-24T12:00:00Z", or "" for no limit.
+// bounds maps each user to the date and host limits of their eligibility entries, as text such as " until
+// 2026-12-24T12:00:00Z". An entry without limits appears as "".
 func bounds(d *policy.Document, eligibilities []policy.Eligibility) map[string][]string {
 	bounds := map[string][]string{}
 	for _, e := range eligibilities {
@@ -101,8 +104,8 @@ func membersInWords(d *policy.Document, names []policy.Name) []string {
 	return words
 }
 
-// isSignedIn reports whether a result of membersInWords is a directory group or workload identity. Only those contain a
-// space.
+// isSignedIn reports whether a name from membersInWords stands for an SSO group or a workload identity. Those are
+// written with spaces, as in "members of corp:dba", whereas a user's name never has a space.
 func isSignedIn(member string) bool { return strings.Contains(member, " ") }
 
 // members expands a list of user and group names with membersInWords. It caches the result, because many roles use the

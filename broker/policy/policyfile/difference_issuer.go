@@ -43,8 +43,8 @@ func (c *changes) issuers() {
 	}
 }
 
-// tokenChange reports changes to the token settings of one identity provider or workload identity. For a newly added
-// provider or workload, only the first line is marked as widening access.
+// tokenChange reports changes to the token settings of one identity provider or workload identity. If the provider or
+// workload is new, the line that announces it already says "(widens access)", so the lines about its settings do not.
 type tokenChange struct {
 	*changes
 	what  string // the subject of each line, such as "identity provider corp"
@@ -55,9 +55,10 @@ func (c tokenChange) say(widens bool, format string, args ...any) {
 	c.addMarked(widens && !c.isNew, "%s %s", c.what, fmt.Sprintf(format, args...))
 }
 
-// value reports a change to one token setting. It prints a new value with the format argument, or prints the "gone"
-// message if the setting was removed. Every new value is marked as widening access, because it may let different users
-// in.
+// value reports a change to one token setting. The "format" argument is the message for a new value, and "gone" is the
+// message for a removed setting.
+//
+// Any new value may let different users in, so it counts as widening access.
 func (c tokenChange) value(format, gone, before, after string) {
 	switch {
 	case before == after:
@@ -178,9 +179,10 @@ func (c *changes) machine(name statement.Person) {
 	t.lasts("its token was issued", before.Lasts, after.Lasts)
 }
 
-// subjects reports changes to a listed user's subject (their user ID) at each identity provider. Even removing a
-// subject is marked as widening access. The user can still log in with SSO, but that login is no longer linked to their
-// name in the policy, so they count as two users.
+// subjects reports changes to a listed user's subject, which is their user ID at an identity provider.
+//
+// Removing a subject is marked as widening access, just like adding one. The user can still log in with SSO afterwards,
+// but under a second name such as bob@corp. One human then counts as two users.
 func (c *changes) subjects(person statement.Person) {
 	before := c.old.People[person].Subjects
 	after := c.new.People[person].Subjects

@@ -16,7 +16,8 @@ type roleChange struct {
 	isNew         bool
 }
 
-// role reports the changes to one role, and returns the verb for the summary.
+// role reports the changes to one role. It returns "adds", "removes" or "affects", for use in the summary of all
+// changes.
 func (c *changes) role(name statement.RoleName) (verb string) {
 	before, known := c.old.Roles[name]
 	after, stays := c.new.Roles[name]
@@ -48,8 +49,8 @@ func (c *changes) role(name statement.RoleName) (verb string) {
 	return "adds"
 }
 
-// value reports a change to the role setting that the callback describes. The first argument is the message format for
-// a new value, and the second is the message for a removed setting.
+// value reports a change to one role setting, which describe() turns into text. The "format" argument is the message
+// for a new value, and "gone" is the message for a removed setting.
 func (c roleChange) value(format, gone string, describe func(policy.Role) string) {
 	c.texts(format, gone, describe(c.before), describe(c.after))
 }
@@ -208,8 +209,8 @@ func describeOpeningKeys(d *policy.Document, r policy.Role) string {
 	switch {
 	case !r.NeedsNoApproval():
 		return ""
-	// signedInNames finds both SSO groups and workload identities. Here it can only find workload identities, because
-	// Document.Check allows no SSO group in a role that needs a touch of a security key.
+	// The role needs a security key, and workload identities may request it too. Although signedInNames also returns
+	// SSO groups, there are none here, because Document.Check forbids them in such a role.
 	case r.NeedsTouch() && len(signedInNames(d, r.RequesterNames(), "")) > 0:
 		return "a workload identity's token, or a user's security key with a touch"
 	case r.NeedsTouch():

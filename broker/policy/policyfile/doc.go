@@ -1,11 +1,13 @@
 // Package policyfile converts between a policy and the text that users read and write: policy.yaml, scenario files, the
 // list of changes between two revisions, and the explanation of a role's rules.
 //
-// The reader refuses unknown and duplicate keys, values of the wrong type, and YAML features that a reviewer could
-// misread: anchors, aliases, tags, merge keys, directives, multiple documents and multi-line text (except for an identity
-// provider's ca). It reports each problem as file:line:column with the nearest valid word, and also applies the policy's
-// own rules (policy.Document.Check). It never signs, numbers or dates a revision, and hosts do not link it.
+// The parser is strict. It refuses unknown and duplicate keys, and values of the wrong type. It also refuses YAML
+// features that a reviewer could misread: anchors, aliases, tags, merge keys, directives, multiple documents and
+// multi-line text. (An identity provider's "ca" may have several lines.) It then runs policy.Document.Check. Each
+// problem is reported as file:line:column, with a suggestion if a word is misspelled.
 //
-// Read rolefields.go first: read*.go, write*.go, difference*.go and explain.go all follow that table. The editor*.go
-// files change a policy.yaml in place.
+// The package never signs, numbers or dates a revision. The programs that run on hosts do not import it.
+//
+// Read the table of role settings in rolefields.go first. It drives read*.go, write*.go, difference*.go and explain.go.
+// The editor*.go files change a policy.yaml in place.
 package policyfile

@@ -28,8 +28,10 @@ type Editor struct {
 // replacement is a change that has not been applied to the text yet.
 type replacement struct {
 	span
-	text   string
-	within span // within is the enclosing list, mapping or pair. Its parsed nodes are out of date until the change is applied.
+	text string
+	// The text range of the YAML list, mapping or pair that is being changed. The parsed nodes in this range are out of
+	// date until the change is applied.
+	within span
 }
 
 // span is the bytes text[start:end].
@@ -68,7 +70,9 @@ func (e *Editor) load(data []byte) {
 	end := 0
 	for _, t := range r.Tokens {
 		written := strings.TrimSpace(t.Origin)
-		if t.Type == token.DoubleQuoteType { // Origin is incomplete if there is an escape such as \u00a0
+		// Take a double-quoted string from the source text. The lexer's copy, t.Origin, is incomplete if the string has
+		// an escape such as \u00a0.
+		if t.Type == token.DoubleQuoteType {
 			written = doubleQuoted().FindString(r.Source[end:])
 		}
 		gap, _, found := strings.Cut(r.Source[end:], written)
@@ -84,7 +88,8 @@ func (e *Editor) load(data []byte) {
 	}
 }
 
-// replace queues a change to a node's text.
+// replace queues the replacement of e.text[start:end] with the given text. The "within" argument is the YAML node that
+// is being changed.
 func (e *Editor) replace(within ast.Node, start, end int, text string) {
 	e.queued = append(e.queued, replacement{span{start, end}, text, e.spanOf(within)})
 }
@@ -145,7 +150,8 @@ func (e *Editor) spanOf(n ast.Node) span {
 	case nil:
 		return span{}
 	case *ast.MappingValueNode:
-		return span{e.spanOf(n.Key).start, max(e.spanOf(n.Value).end, e.spans[n.Start].end)} // the value may be empty
+		// A key and value pair ends where its value ends. If the value is empty, the pair ends at its colon (n.Start).
+		return span{e.spanOf(n.Key).start, max(e.spanOf(n.Value).end, e.spans[n.Start].end)}
 	case *ast.LiteralNode:
 		return span{e.spans[n.Start].start, e.spanOf(n.Value).end}
 	}
@@ -229,7 +235,8 @@ func (e *Editor) change(n ast.Node, isRemoved func(ast.Node) bool, added ...stri
 	}
 }
 
-// insertLines adds lines where a line begins, or at the end of a file whose last newline is missing.
+// insertLines inserts whole lines at the offset "at", which must be the start of a line or the end of the file. When it
+// appends to a file that lacks its final newline, it adds that newline first.
 func (e *Editor) insertLines(within ast.Node, at int, lines string) {
 	e.replace(within, at, at, when(e.text[at-1] != '\n', "\n")+lines+"\n")
 }

@@ -10,8 +10,11 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// CatchUp edits the file from one revision of the policy (doc) to the next, touching only the values that differ. The
-// caller must check the result, because a changed value can also change the default of a key that the file leaves out.
+// CatchUp updates a policy.yaml that describes the revision doc, so that it describes the revision next. It edits only
+// the values that differ.
+//
+// The caller must check that the result matches next. Some defaults depend on other settings, so an edit can also
+// change a setting that the file leaves out.
 func (e *Editor) CatchUp(doc, next *policy.Document) {
 	treeOf := func(d *policy.Document) ast.Node { return newReader(e.name).Parse([]byte(Write(d))) }
 	e.catchUpMapping(treeOf(doc), treeOf(next), nil)
@@ -70,7 +73,7 @@ func (e *Editor) catchUpList(own, next ast.Node) {
 	isKept := map[ast.Node]bool{}
 	for _, wanted := range collectionOf(next).items {
 		i := slices.Index(written, oneLine(wanted))
-		if i < 0 { // an SSH key may end in a comment
+		if i < 0 { // no exact match, but the file may have the same SSH key followed by a comment
 			i = slices.IndexFunc(items, func(item ast.Node) bool { return sameKey(item, textOf(wanted)) })
 		}
 		if i < 0 {

@@ -9,11 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RemoveEligibility makes users ineligible for one role, without affecting any other role or user. If they are eligible
-// through a group that only this role uses, they leave the group. Any other group is replaced in the role by its
-// remaining members.
+// RemoveEligibility makes users ineligible for one role, without affecting any other role or user.
 //
-// It returns the replaced groups. The caller must report them, because users who join them later will not be eligible.
+// A user may be eligible through a group. If only this role uses the group, the user is removed from the group.
+// Otherwise the group must stay as it is, so the role is changed to list the group's other members by name.
+//
+// It returns the groups that were replaced by their members. The caller must report them, because users who join those
+// groups later will not become eligible.
 func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName, people []statement.Person) []policy.GroupName {
 	var replaced, shrunk []policy.GroupName
 	var emptied []string

@@ -28,7 +28,7 @@ func (e *Editor) Set(value string, path ...string) {
 	switch {
 	case old == span{}: // nothing follows the key
 		e.replace(pair, colon, colon, " "+value)
-	case len(c.items) > 0 && c.close == nil: // the old value has lines of its own
+	case len(c.items) > 0 && c.close == nil: // the old value is a block-style list or mapping, on the lines below the key
 		lines := e.lines(old)
 		e.replace(pair, colon, lines.end, " "+value+e.text[colon:lines.start])
 	default:
@@ -36,7 +36,8 @@ func (e *Editor) Set(value string, path ...string) {
 	}
 }
 
-// Append adds an item, which is one line of YAML, to the list at a path, unless the list has that word already.
+// Append adds an item to the list at a path, unless the list already contains that item. The item must be one line of
+// YAML.
 func (e *Editor) Append(item string, path ...string) {
 	list, isList := e.find(path...).(*ast.SequenceNode)
 	if !isList {
@@ -71,7 +72,8 @@ func (e *Editor) pairAt(path []string) *ast.MappingValueNode {
 	return nil
 }
 
-// create adds the keys of a path that the file does not have, in the style of the mapping that gets them.
+// create writes a value at a path that does not exist yet, adding each missing key. It uses braces if the parent
+// mapping does, and otherwise indented lines.
 func (e *Editor) create(value string, path []string) {
 	have := len(path) - 1
 	for have > 0 && e.find(path[:have]...) == nil {
@@ -87,7 +89,9 @@ func (e *Editor) create(value string, path []string) {
 		e.Set("{"+flowPair(value, missing)+"}", path[:have]...)
 	case parent.End != nil:
 		e.add(parent, flowPair(value, missing))
-	case have == 0: // append to the file, because trailing comments belong to the last section
+	// A new top-level key goes at the very end of the file. Any comments there belong to the last section, and must
+	// stay with it.
+	case have == 0:
 		e.insertLines(parent, e.end, "\n"+blockPair(value, missing, e.indentOf(parent)))
 	default:
 		e.add(parent, strings.TrimSpace(blockPair(value, missing, e.indentOf(parent))))

@@ -88,7 +88,9 @@ func (e *Editor) RemovePerson(person statement.Person) {
 	e.removeUnusedEmptyGroups()
 	for _, role := range collectionOf(e.find("roles")).items {
 		settings := role.(*ast.MappingValueNode).Value
-		for _, key := range []string{"eligible", "active"} { // an empty list is invalid, but a role may omit one of these keys
+		// An empty "eligible" or "active" list is invalid, so remove its key. Remove at most one of the two keys,
+		// because a role needs the other.
+		for _, key := range []string{"eligible", "active"} {
 			if list, is := nodeAt(settings, key).(*ast.SequenceNode); is && len(list.Values) == 0 {
 				e.change(settings, names(key))
 				break

@@ -16,7 +16,7 @@ import (
 // Checker says who can enforce one of a role's rules.
 type Checker string
 
-// The closed set of checkers. A rule that only brokers check holds as long as the brokers are honest.
+// The possible values of Checker. A compromised broker could ignore a rule that is checked by OnlyBrokers.
 const (
 	Everybody   Checker = "everybody" // brokers, hosts and auditors can all check the rule from signed messages
 	OnlyBrokers Checker = "brokers"
@@ -32,7 +32,7 @@ type Rule struct {
 
 // Query asks how a role applies to a user now, on one host or on any host.
 type Query struct {
-	Policy     *policy.Document // with Person's SSO session applied; see Document.As
+	Policy     *policy.Document // must include the user's SSO login, if there is one; see Document.As
 	Name       statement.RoleName
 	Person     statement.Person
 	Host       statement.HostName // empty for any host
@@ -306,7 +306,8 @@ func (q Query) budget(role policy.Role) Rule {
 	return r
 }
 
-// hours describes the role's allowed hours. Its check is only an early warning, because the brokers decide.
+// hours describes the role's allowed hours, and says if the current time is outside them. That is only a hint for the
+// user. The brokers make the real check when a request arrives.
 func (q Query) hours(role policy.Role) Rule {
 	if role.Hours == nil {
 		return Rule{}

@@ -11,7 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Exposure is what one compromised provider could do to one role. `policy check` and `explain` print it with -o json.
+// Exposure describes how an attacker who controls one identity provider could abuse one role. `policy check` and
+// `explain` print it with -o json.
 type Exposure struct {
 	Role              statement.RoleName   `json:"role"`
 	Issuer            statement.IssuerName `json:"issuer"`
@@ -19,7 +20,8 @@ type Exposure struct {
 	Text              string `json:"says"` // "a compromised corp could obtain this role alone"
 }
 
-// NoExposure is the text for a role that has no ExposureLines, in a policy that has identity providers.
+// NoExposure is the text to show if the policy has identity providers, but ExposureLines finds no way for them to abuse
+// a role.
 const NoExposure = "a compromised identity provider could do nothing"
 
 // Exposures returns what each identity provider could do to a role if compromised, sorted by provider. It covers the
@@ -39,8 +41,8 @@ func Exposures(doc *policy.Document, name statement.RoleName, now statement.Time
 	return all
 }
 
-// ExposureLines returns sentences that describe what compromised identity providers could do to a role. They come from
-// Exposures and IndirectExposures, and from the auditor and pool exposures that involve the role.
+// ExposureLines returns sentences that describe how compromised identity providers could abuse a role. They cover using
+// the role directly or indirectly, reviewing its emergency grants as an auditor, and posing as one of its pool hosts.
 func ExposureLines(doc *policy.Document, name statement.RoleName, now statement.Time) (lines []string) {
 	for _, e := range Exposures(doc, name, now) {
 		lines = append(lines, e.Text)
@@ -93,13 +95,14 @@ func providerText(p exposure.Provider, asks string) string {
 	return "neither request nor approve it"
 }
 
-// AuditorExposure is how a compromised provider could act as an auditor. `policy check` prints it with -o json.
+// AuditorExposure describes how an attacker who controls an identity provider could gain an auditor's rights. `policy
+// check` prints it with -o json.
 type AuditorExposure struct {
 	exposure.Auditor `json:",embed"`
 	Text             string `json:"says"`
 }
 
-// AuditorExposures returns the providers that could act as auditors.
+// AuditorExposures returns the identity providers that could gain an auditor's rights if they were compromised.
 func AuditorExposures(doc *policy.Document, now statement.Time) (all []AuditorExposure) {
 	a := exposure.Of(doc, now)
 	for _, e := range a.Auditors() {
@@ -116,7 +119,7 @@ type PoolExposure struct {
 	Text          string `json:"says"`
 }
 
-// PoolExposures returns the pools in which providers could enrol their own machines.
+// PoolExposures returns the host pools in which a compromised identity provider could enrol machines of its own.
 func PoolExposures(doc *policy.Document) (all []PoolExposure) {
 	a := exposure.Of(doc, 0)
 	for _, e := range a.Pools() {

@@ -11,8 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// IndirectExposure is what a compromised provider could do to a role together with a second provider, or through
-// another role. `policy check` prints it with -o json.
+// IndirectExposure describes an indirect way for a compromised identity provider to get the access that a role gives.
+// Either a second compromised provider helps (With), or another role gives some of the same access (Through). `policy
+// check` prints it with -o json.
 type IndirectExposure struct {
 	Role    statement.RoleName   `json:"role"`
 	Issuer  statement.IssuerName `json:"issuer"`
@@ -21,7 +22,8 @@ type IndirectExposure struct {
 	Text    string               `json:"says"`
 }
 
-// IndirectExposures returns the indirect ways in which providers could get a role's access from now on.
+// IndirectExposures returns the ways in which a compromised identity provider could get a role's access through another
+// role, or with a second provider's help. It ignores eligibility that has already expired.
 func IndirectExposures(doc *policy.Document, name statement.RoleName, now statement.Time) (all []IndirectExposure) {
 	a := exposure.Of(doc, now)
 	for _, issuer := range slices.Sorted(maps.Keys(doc.Issuers)) {
@@ -39,8 +41,8 @@ func IndirectExposures(doc *policy.Document, name statement.RoleName, now statem
 	return all
 }
 
-// sharedAccess describes how a holder of the "other" role could get some of the access that the first role gives, such
-// as "log in as postgres". It returns only the most dangerous way, or "" if there is none.
+// sharedAccess describes the overlap between two roles: what a holder of "other" can do to get access that "role"
+// gives. An example is "log in as postgres". It returns only the most dangerous overlap, or "" if there is none.
 func sharedAccess(role, other policy.Role) string {
 	if lint.GivesRoot(other) {
 		return "become root"
@@ -59,9 +61,9 @@ func sharedAccess(role, other policy.Role) string {
 	return when(len(shared) > 0, "act as a member of "+list(shared))
 }
 
-// usesSSOAccounts reports whether a role gives logins or privileges to the personal Unix accounts of SSO users. That
-// matters because a compromised identity provider can name such an account in a token. It cannot name the account of a
-// user who is listed in the policy.
+// usesSSOAccounts reports whether a role gives logins or privileges to the personal Unix accounts of SSO users. A
+// compromised identity provider could take over such an account, because the account's name comes from the provider's
+// token. The accounts of users who are listed in the policy are not at risk, because a token may not name them.
 func usesSSOAccounts(role policy.Role) bool {
 	usesOwn := role.OwnAccount != policy.OwnAccountNone || len(role.Groups) > 0 || (len(role.Sudo) > 0 && role.SudoFrom == "")
 	return usesOwn && len(policy.DirectoryGroups(role.AskerNames())) > 0

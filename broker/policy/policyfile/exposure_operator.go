@@ -24,16 +24,19 @@ func OperatorExposures(doc *policy.Document, now statement.Time) (all []Operator
 	return all
 }
 
-// OperatorLine is a sentence about a stolen key, and the operators that it applies to.
+// OperatorLine is one sentence that says what an attacker could do with an operator's stolen key. It also lists the
+// operators for whom the sentence is true.
 type OperatorLine struct {
 	Operators []statement.Person
 	Text      string
 	rank      int
 }
 
-// OperatorLines describes what an attacker could do with each operator's stolen key, worst first. Operators to whom the
-// same sentence applies share one line. For a security key, it describes only what goes beyond the same operator's
-// ordinary keys.
+// OperatorLines describes what an attacker could do with each operator's stolen key, worst first. If a sentence is true
+// for several operators, they share one line.
+//
+// If an operator has both ordinary keys and a security key, the lines about the security key mention only what the
+// ordinary keys cannot do.
 func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLine) {
 	keyFiles := map[statement.Person]exposure.OperatorKey{}
 	for _, o := range exposure.Of(doc, now).OperatorKeys() {
@@ -44,16 +47,17 @@ func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLi
 				lines = append(lines, OperatorLine{[]statement.Person{o.Person}, sentence, rank})
 			}
 		}
-		// Remember this entry, so that the user's security keys are compared with it. OperatorKeys lists ordinary key
-		// files first.
+		// Remember what this operator's ordinary keys can do, so that it is not repeated for their security keys. This
+		// relies on OperatorKeys returning the ordinary keys first.
 		keyFiles[o.Person] = o
 	}
 	slices.SortStableFunc(lines, func(a, b OperatorLine) int { return a.rank - b.rank })
 	return lines
 }
 
-// operatorKeyTexts describes what an attacker could do with the stolen key o. It leaves out what they could also do
-// with the same user's weaker key; pass the zero value to leave out nothing.
+// operatorKeyTexts describes what an attacker could do with the stolen key o. To avoid repetition, pass the same
+// operator's ordinary key as "weaker": anything that this key can do too is left out. With a zero "weaker", nothing is
+// left out.
 //
 // Each kind of sentence has a fixed index in the result, worst first. A sentence that does not apply is "".
 func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []string {

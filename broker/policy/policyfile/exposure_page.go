@@ -18,7 +18,7 @@ type PageExposure struct {
 	OpensWith []statement.IssuerName `json:"opens_with"`
 	Lines     []string               `json:"says"` // sentences about the approvals that the server could give
 
-	Approves int `json:"approves"` // how many approvals the server could give with the listed passkeys
+	Approves int `json:"approves"` // how many approvals a compromised server could forge with the approvers' passkeys
 	// Revokes is true if the server could deny requests or revoke grants by impersonating a user who has a passkey.
 	Revokes bool `json:"revokes"`
 }
@@ -34,7 +34,8 @@ const (
 		"at enrolment"
 )
 
-// PageExposureOf returns what a compromised mobile approval server could do to a role from now on.
+// PageExposureOf returns how a compromised mobile approval server could abuse a role. It ignores eligibility that has
+// already expired.
 func PageExposureOf(doc *policy.Document, name statement.RoleName, now statement.Time) PageExposure {
 	role := doc.Roles[name]
 	a := exposure.Of(doc, now)
@@ -49,7 +50,8 @@ func PageExposureOf(doc *policy.Document, name statement.RoleName, now statement
 	return e
 }
 
-// pageExposureText describes a compromised mobile approval server that could give the given number of approvals.
+// pageExposureText returns a sentence about what a compromised mobile approval server could achieve. The "approves"
+// argument is how many of the role's approvals that server could forge.
 func pageExposureText(role policy.Role, approves int) string {
 	switch slots := policy.Slots(role.Quorum()); {
 	case approves == 0:

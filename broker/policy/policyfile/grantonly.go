@@ -8,9 +8,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// NewlyGrantOnly describes the accounts that may start to require a grant under the new revision, and the consequences.
-// It does not know which hosts exist, so it compares the roles' host selectors instead. It returns nothing for the
-// first policy, because no host enforces a policy yet.
+// NewlyGrantOnly returns warnings about accounts that need no grant today, but may need one under the new revision. The
+// real list of hosts is not available here, so it compares the host selectors of the old and new roles.
+//
+// It returns nothing for a deployment's first policy, because no host is enforcing yet.
 func NewlyGrantOnly(old, new *policy.Document) []string {
 	if old == nil || len(old.People) == 0 {
 		return nil

@@ -19,8 +19,9 @@ func (r *reader) hostAddresses(n ast.Node) map[statement.HostName][]string {
 
 // SetHostAddresses replaces a host's entry in host_addresses. Without addresses it removes the entry.
 func (e *Editor) SetHostAddresses(current *policy.Document, name statement.HostName, addresses []string) {
-	// A file without host_addresses inherits them from the current revision (see File.Inherit). Adding the key ends
-	// that, so first copy in all current addresses, or the other hosts would lose theirs.
+	// If the file has no host_addresses section, first copy in the current addresses of all hosts. Such a file inherits
+	// the addresses from the current revision (see File.Inherit), but stops doing so once it has the section. The other
+	// hosts would then lose their addresses.
 	if e.find("host_addresses") == nil {
 		for _, host := range keysOfBoth(current.HostAddresses, nil) {
 			e.Set(flowList(signed, current.HostAddresses[host]), "host_addresses", string(host))

@@ -123,7 +123,7 @@ func parseCertificates(text string) ([]*x509.Certificate, error) {
 	return certificates, nil
 }
 
-// describeCA names the certificates by which a provider's TLS is checked.
+// describeCA describes the CA certificates that are trusted for TLS connections to an identity provider.
 func describeCA(ca string) string {
 	certificates, err := parseCertificates(ca)
 	switch {

@@ -11,8 +11,9 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-// locate returns the position in the file for a problem's path. That is the value's position if the value is a scalar,
-// and otherwise the key's. If the file has only part of the path, the last step that exists is used.
+// locate converts the path of a policy.Problem, such as ["roles", "dba", "longest"], into a line and column in the
+// file. It points at the value if that is a scalar, and otherwise at the value's key. If the end of the path is missing
+// from the file, it points at the deepest part that exists.
 func locate(root ast.Node, path []string) yamlfile.Place {
 	found := yamlfile.PlaceOf(root)
 	node := root
@@ -35,7 +36,8 @@ func nodeAt(node ast.Node, path ...string) ast.Node {
 	return node
 }
 
-// descend takes one step of a path and returns the child with its place, or nil.
+// descend returns the child of a YAML mapping or list that one path element names, and the child's position in the
+// file. The child is nil if there is none.
 func descend(node ast.Node, step string) (ast.Node, yamlfile.Place) {
 	switch node := node.(type) {
 	case *ast.MappingNode:
@@ -63,9 +65,9 @@ func placeOfValue(pair *ast.MappingValueNode) yamlfile.Place {
 	return yamlfile.PlaceOf(pair.Key)
 }
 
-// The functions below find the YAML list item that a policy.Problem's path refers to. A path identifies an item by its
-// content, not by its index. Depending on the list, that is the item's text, an SSH key without its comment, a sudo
-// rule's account, or the result of the parsed value's String method.
+// The functions below report whether a YAML list item is the one that a policy.Problem's path names. A path names an
+// item by its content, not by its index. A string is named by its text, an SSH key by the key without its comment, and
+// a sudo rule by its account. Other items are named by the String method of their parsed value.
 
 func sameText(item ast.Node, member string) bool {
 	text, is := item.(*ast.StringNode)
@@ -95,8 +97,9 @@ func sameFallback(item ast.Node, member string) bool {
 	return describe(item, (*reader).fallback) == member
 }
 
-// describe parses a YAML mapping with read(), and returns the value as text so that it can be compared with a step of a
-// problem's path. It ignores parse errors, because they were reported when the file was first read.
+// describe parses a YAML mapping with read(), and returns the String form of the result. That form is how a
+// policy.Problem's path names the item. Parse errors are ignored, because they were reported when the file was first
+// read.
 func describe[T fmt.Stringer](item ast.Node, read func(*reader, ast.Node) T) string {
 	if _, is := item.(*ast.MappingNode); !is {
 		return ""

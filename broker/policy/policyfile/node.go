@@ -185,7 +185,7 @@ func oneOf[T ~string](r *reader, n ast.Node, what string, words ...T) T {
 	return T(written)
 }
 
-// sequence returns the items of a list. If the node is not a list, it reports that it must be "a list " + shape.
+// sequence returns the items of a YAML list. For any other node it reports the error "<what> must be a list <shape>".
 func (r *reader) sequence(n ast.Node, what, shape string) []ast.Node {
 	sequence, is := n.(*ast.SequenceNode)
 	if !is {

@@ -36,7 +36,8 @@ var passkeysField = roleField{
 	},
 }
 
-// Passkeys says how many approvals of a role may be by passkey: "1 of its 2 approvals by passkey"; "" if none may.
+// Passkeys describes how many of a role's approvals may be signed with a passkey, such as "1 of its 2 approvals by
+// passkey". It returns "" if the role accepts no passkeys.
 func Passkeys(role policy.Role) string {
 	switch slots := policy.Slots(role.Quorum()); {
 	case role.Passkeys == 0:

@@ -21,7 +21,7 @@ type File struct {
 	Document policy.Document   // sorted; Chain.Next fills in revision, previous and expires
 	Lifetime statement.Seconds // from signing to expiry
 	Notes    Errors            // informational: how ambiguous values were interpreted
-	Joined   Errors            // warnings about single values that were probably meant as two
+	Joined   Errors            // warnings where YAML read two intended values as one, such as two sudo commands
 
 	HasLifetime   bool // the file has an "expires" key
 	HasHostLabels bool // the file has a "host_labels" key, even if the list is empty; see File.Next

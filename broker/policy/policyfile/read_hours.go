@@ -71,8 +71,8 @@ const (
 	week = 7 * day
 )
 
-// parseSpans reads "mon-fri 08:00-18:00" as one span for each day. A span that ends before it begins ends on the next
-// day. A span past the end of the week continues at its beginning.
+// parseSpans parses allowed hours such as "mon-fri 08:00-18:00", and returns one span for each day. Hours such as
+// "22:00-06:00" run into the next day. Hours that run past Sunday midnight wrap around to Monday.
 func parseSpans(written string) (spans []policy.Span, hint string) {
 	parts := spanGrammar().FindStringSubmatch(written)
 	if parts == nil {

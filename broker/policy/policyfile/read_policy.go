@@ -102,7 +102,8 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 	return people
 }
 
-// setDefaultAccounts makes each user's account default to their name. Blockers get no default account.
+// setDefaultAccounts gives each user without a Unix account the account of the same name. It skips blockers, which are
+// identities such as an HR system that can only block users.
 func setDefaultAccounts(d *policy.Document) {
 	for person, entry := range d.People {
 		if entry.Account == "" && !d.Blocker(person) {
@@ -112,8 +113,8 @@ func setDefaultAccounts(d *policy.Document) {
 	}
 }
 
-// keyFrom returns a key parser that also detects the placeholder from a new policy file. The argument tells the user,
-// in the error message, what to put there instead.
+// keyFrom returns a parser for public keys. A newly generated policy file has placeholders that end in "…" where keys
+// belong. The parser refuses those with the message "put <source> here".
 func keyFrom(source string) func(string) (statement.Key, error) {
 	return func(written string) (statement.Key, error) {
 		if strings.HasSuffix(written, " …") {
@@ -232,7 +233,8 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 				if rule.HasDuration() {
 					set.Threshold = int(r.duration(n, "threshold"))
 				} else if slices.Contains(policy.AlertRules(), rule) {
-					// Turn 0 into an invalid value, because Check would treat 0 as "use the default".
+					// Store an explicit threshold of 0 as -1, so that Document.Check refuses it. Check would otherwise
+					// take 0 to mean "use the default".
 					set.Threshold = cmp.Or(r.number(n, "threshold"), -1)
 				}
 			}},

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	_ "time/tzdata" // time zones must not depend on the machine
+	_ "time/tzdata" // embedded, so that parsing a zone's name does not need this machine's time zone files
 
 	"github.com/goccy/go-yaml/ast"
 

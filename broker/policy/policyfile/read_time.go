@@ -40,8 +40,9 @@ func (r *reader) end(n ast.Node, what string) statement.Time {
 // timeForm matches RFC 3339, also without seconds and with spaces. Its groups are date, time, seconds and offset.
 var timeForm = text.LazyRegexp(`^(\d{4}-\d\d-\d\d)[T ](\d\d?:\d\d)(:\d\d)? ?(Z|UTC|[+-]\d\d:?[0-5]\d)?$`)
 
-// timeOrDate reads a time with a zone, or a date alone. A date means midnight UTC plus intoDay. The local time zone is
-// never used, so that a file gives the same signed policy on every computer.
+// timeOrDate reads either a full time with its zone, or just a date. For a date, intoDay is added to midnight UTC: 0
+// gives the start of that day, and 24 hours its end. The local time zone is never used, so that a file gives the same
+// signed policy on every computer.
 func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge string) statement.Time {
 	written, is := r.text(n, what)
 	if !is {

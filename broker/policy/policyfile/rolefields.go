@@ -25,12 +25,13 @@ type roleField struct {
 	forHosts bool
 
 	read func(r *reader, value ast.Node, into *policy.Role)
-	// Complete sets the field's defaults once all keys have been read. The YAML node may be nil.
+	// complete fills in the field's defaults after all of the role's keys have been read. The "given" argument is the
+	// field's YAML value, or nil if the file leaves the field out.
 	complete func(role *policy.Role, given ast.Node)
 	write    func(style, policy.Role) string // returns the YAML value, or "" to omit the key
 	diff     func(roleChange)
 	gives    func(policy.Role) []string    // for a field that gives access: what the holder may do
-	explain  func(Query, policy.Role) Rule // for a field that limits access; a Rule without lines is left out
+	explain  func(Query, policy.Role) Rule // describes how the field limits access; returns an empty Rule to say nothing
 }
 
 // Defaults of a role.
@@ -133,7 +134,7 @@ var roleFields = []roleField{
 		explain: Query.active,
 	},
 	{
-		key: "fallback", people: "from", // no explain function: it is explained together with "approvals"
+		key: "fallback", people: "from", // needs no explain function, because the one for "approvals" covers fallbacks
 		read: func(r *reader, n ast.Node, role *policy.Role) {
 			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
 		},
@@ -218,7 +219,7 @@ var roleFields = []roleField{
 		gives: givesUnixGroups,
 	},
 	roleFlag{
-		key:       "root_equivalent", // gives no access itself, but acknowledges the risk of the role's groups
+		key:       "root_equivalent", // gives no access; only confirms that the role's Unix groups may lead to root
 		value:     func(r *policy.Role) *bool { return &r.RootEquivalent },
 		turnedOn:  "may now grant groups that are equivalent to root",
 		turnedOff: "may no longer grant groups that are equivalent to root",
@@ -308,8 +309,8 @@ var roleFields = []roleField{
 	}.field(),
 }
 
-// These lists fix the order in which released commands print a role's fields. Unlisted fields come last, in the order
-// of roleFields.
+// These lists keep the order in which earlier releases printed a role's fields. Fields that are not listed come last,
+// in the order of roleFields.
 var (
 	diffOrder    = strings.Fields("hosts accounts sudo sudo_from groups root_equivalent approvals eligible longest default pending offline permit plain_key emergency fallback second_factor reason approver_reason ticket budget hours networks hook")
 	explainOrder = strings.Fields("eligible active hosts longest default pending approvals second_factor plain_key reason ticket budget hours networks hook offline")

@@ -23,20 +23,22 @@ type Scenarios struct {
 
 // Scenario is one request, its approvals and the expected outcome.
 type Scenario struct {
-	Name      string
-	Line      int
-	Person    statement.Person
-	Role      statement.RoleName
-	Hosts     []statement.HostName // sorted; at least one
-	Labels    map[string]string    // if set, the request is by label, and the grant must work on Hosts
-	For       statement.Seconds    // zero means the role's default duration
-	At        statement.Time       // when the request is made
-	Starts    statement.Time       // when the window begins; zero means immediately
-	Reason    string               // if empty, a long enough reason is generated
+	Name   string
+	Line   int
+	Person statement.Person
+	Role   statement.RoleName
+	Hosts  []statement.HostName // sorted; at least one
+	// If Labels is set, the request selects hosts by these labels. The Hosts field then lists where the grant is
+	// expected to work.
+	Labels    map[string]string
+	For       statement.Seconds // zero means the role's default duration
+	At        statement.Time    // when the request is made
+	Starts    statement.Time    // when the window begins; zero means immediately
+	Reason    string            // if empty, a long enough reason is generated
 	Ticket    string
 	Key       KeyKind
 	SignIn    SignIn
-	From      netip.Addr // the source address; if zero, the role's networks are not checked
+	From      netip.Addr // the requester's IP address; if zero, the role's "networks" limit is not checked
 	Approvals []Approval // sorted by After
 
 	Then    Ending
@@ -59,11 +61,12 @@ type Approval struct {
 // KeyKind is the kind of key that somebody signs with.
 type KeyKind string
 
-// The kinds of key. AnyKey selects a plain key if the user has one.
+// The kinds of key. AnyKey means that the scenario does not say, so the user's ordinary SSH key is used if they have
+// one.
 const (
 	AnyKey      KeyKind = ""
 	PlainKey    KeyKind = "plain"
-	TouchKey    KeyKind = "security-key" // with touch and user verification
+	TouchKey    KeyKind = "security-key" // a hardware key that the user touches and unlocks, for example with a PIN
 	UnlistedKey KeyKind = "unlisted"     // not in the policy, and vouched for only by an SSO token
 )
 

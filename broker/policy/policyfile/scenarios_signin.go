@@ -22,9 +22,11 @@ type SignIn struct {
 	SecondFactor bool
 }
 
-// Of checks that the user could have the assumed SSO session s, and returns s with its identity provider filled in.
-// Workload identities and users whom the policy does not list cannot act without SSO, so they get a session even if s
-// is zero.
+// Of checks that the policy would let the given user have the simulated SSO session s. It returns s with the identity
+// provider filled in.
+//
+// A zero s normally means no session. But workload identities and users who are not listed in the policy cannot act
+// without SSO, so Of always gives them a session.
 func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error) {
 	if m, is := doc.Machines[person]; is {
 		if len(s.Groups) > 0 || s.SecondFactor || cmp.Or(s.Issuer, m.Issuer) != m.Issuer {
@@ -59,7 +61,8 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 	return s, s.check(doc)
 }
 
-// firstIssuerOf returns the first issuer at which a listed user has a subject, or "".
+// firstIssuerOf returns an identity provider at which the user has a subject (user ID), or "" if there is none. If
+// there are several, it returns the first in alphabetical order.
 func firstIssuerOf(entry policy.PersonEntry) statement.IssuerName {
 	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
 		if entry.Subjects[issuer] != "" {

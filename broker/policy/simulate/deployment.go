@@ -15,7 +15,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// deployment is a broker in memory with the policy in force and the hosts enrolled. Each scenario starts from it.
+// deployment simulates a broker in memory, on which the policy has been published and the hosts have enrolled. It is
+// the starting point for every scenario.
 type deployment struct {
 	file   policyfile.Scenarios
 	doc    policy.Document // the policy as the user wrote it
@@ -82,7 +83,8 @@ func withLabelsOfPolicy(doc *policy.Document, hosts map[statement.HostName]map[s
 	return hosts
 }
 
-// setUp applies a signed message to the initial state of all scenarios, and stores the resulting events.
+// setUp applies a signed message that prepares the deployment, such as a host's enrolment. It saves the resulting
+// events, which are replayed at the start of each scenario.
 func (d *deployment) setUp(state *fsm.State, proof statement.Proof, at statement.Time) error {
 	c, err := fsm.CommandFor(proof, at)
 	if err != nil {
@@ -107,7 +109,7 @@ func apply(state *fsm.State, proof statement.Proof, at statement.Time, judged br
 	return err
 }
 
-// evolve decides a command and applies its events to the state.
+// evolve runs a command through the brokers' state machine, and applies the resulting events to the state.
 func evolve(state *fsm.State, c fsm.Command) ([]event.Event, error) {
 	decided, err := fsm.Decide(state, c.WithRulesOf(state))
 	for _, e := range decided.Events {
@@ -131,7 +133,7 @@ func (d *deployment) withThrowAwayKeys() policy.Document {
 	doc.People = maps.Clone(doc.People)
 	doc.Roles = maps.Clone(doc.Roles)
 	doc.Issuers = withThrowAwayKey(doc.Issuers)
-	doc.Pools = nil // in the simulation, an operator enrols every host
+	doc.Pools = nil // pools are not needed, because a simulated operator enrols every host
 	doc.Stewards.SecondFactor = policy.NoFactor
 	doc.OperatorSecondFactor = policy.NoFactor // no scenario depends on the MFA of stewards or operators
 

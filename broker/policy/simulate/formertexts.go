@@ -6,7 +6,7 @@ import "pim-ssh/broker"
 // "because" key.
 func formerText(why broker.Reason) string { return why.WordedBy(formerRules, formerTexts).Text }
 
-// formerRules is the newest version of the rules in release 0.3.0.
+// formerRules is the highest rules version (see package feature) that release 0.3.0 supports.
 const formerRules = 6
 
 // formerTexts are the refusals of requests and approvals as release 0.3.0 worded them, where that differs from today.

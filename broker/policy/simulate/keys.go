@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// plainKey returns the throw-away key for a name.
+// plainKey returns an ordinary SSH key for use in the simulation. The same name always gives the same key.
 func plainKey(name string) ssh.Signer {
 	signer, err := ssh.NewSignerFromKey(private("plain " + name))
 	if err != nil {
@@ -20,7 +20,8 @@ func plainKey(name string) ssh.Signer {
 	return signer
 }
 
-// securityKey returns the throw-away security key for a name. Its signatures claim touch and verification.
+// securityKey returns a simulated hardware security key, which is derived from the name. Its signatures say that the
+// user touched the key and was verified, as with a PIN.
 func securityKey(name string) ssh.Signer {
 	key := private("touched " + name)
 	public, err := ssh.ParsePublicKey(ssh.Marshal(struct {

@@ -45,8 +45,8 @@ func withThrowAwayKey(issuers map[statement.IssuerName]policy.Issuer) map[statem
 	return issuers
 }
 
-// signedIn sets the user in the header of a simulated message. If the scenario gives the user an SSO session, it also
-// adds a token like the one that the identity provider would issue for the signing key.
+// signedIn returns the message header h with the given user as its author. If the scenario says that the user logged in
+// with SSO, it also adds a simulated ID token that is bound to the signing key.
 func (d *deployment) signedIn(h statement.Head, person statement.Person, s policyfile.SignIn, key ssh.Signer) (statement.Head, error) {
 	h.Person = person
 	if s.Issuer == "" {
@@ -119,6 +119,6 @@ func (d *deployment) claimsOfPerson(person statement.Person, s policyfile.SignIn
 		claim := slices.Min(slices.Collect(maps.Keys(issuer.SecondFactor)))
 		claims[claim] = issuer.SecondFactor[claim][:1]
 	}
-	delete(claims, "") // claims that the issuer does not configure were stored under ""
+	delete(claims, "") // if the provider's settings give no name for a claim, the code above stored it under ""
 	return claims
 }

@@ -18,11 +18,12 @@ import (
 type Result struct {
 	policyfile.Scenario
 	Got policyfile.Ending
-	// The grant's window is [Opens, Closes). If its hosts differ, this is the shortest window.
+	// The grant is valid from Opens until just before Closes. If that period differs between the grant's hosts, these
+	// fields give the shortest one.
 	Opens        statement.Time
 	Closes       statement.Time
 	Explanation  string   // why the request is refused or pending, and which approvals did not count
-	NotSimulated []string // conditions of the role that were taken as met
+	NotSimulated []string // requirements that the simulation assumed to be met, such as TOTP codes
 
 	refusals []broker.Reason // the refusals that Explanation quotes
 }
@@ -139,7 +140,8 @@ func nonempty(text string) []string {
 	return []string{text}
 }
 
-// advance moves the state to a later time: requests expire, and scheduled grants are judged again and start.
+// advance moves the simulated clock forward. Old requests expire, and grants that were scheduled for later are checked
+// again and then start.
 func advance(state *fsm.State, at statement.Time) {
 	command := fsm.TickAt(at, nil)
 	for _, start := range state.Starts(at) {
@@ -147,11 +149,15 @@ func advance(state *fsm.State, at statement.Time) {
 		command.Starts = append(command.Starts, event.StartCheck{Grant: start.Grant,
 			Checks: broker.ProposerChecks{Hours: within, Local: local}})
 	}
-	_, _ = evolve(state, command) // cannot fail: a tick is refused only over its state digest, and this tick has none
+	// This cannot fail. A tick command is refused only because of the state digest that it carries, and this command
+	// carries no digest.
+	_, _ = evolve(state, command)
 }
 
-// fillResult sets the outcome of a request. A grant counts only if each of its hosts accepts it. Users' scenario files
-// quote the explanations here and in run after `because`, so their wording must not change.
+// fillResult stores the outcome of a request in p. The outcome is "granted" only if every host of the grant would
+// accept it.
+//
+// Do not reword the explanations here or in deployment.run. Users' scenario files match them with the "because" key.
 func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now statement.Time) {
 	switch {
 	case r.Grant == nil && r.StateAt(now) == broker.StatePending:
@@ -219,7 +225,8 @@ func (d *deployment) brokerChecks(role policy.Role, from string, given bool, at 
 	return j
 }
 
-// notSimulated lists conditions of the role that the simulation takes as met.
+// notSimulated lists the role's requirements that the simulation cannot check and assumes to be met, such as TOTP
+// codes.
 func (d *deployment) notSimulated(s policyfile.Scenario) []string {
 	role := d.doc.Roles[s.Role]
 	var words []string

@@ -16,11 +16,12 @@ import (
 
 // Tolerances for clock skew and for reports that are still in transit.
 const (
-	Slack       = hostverify.Slack      // how far a host's activity may fall outside a grant's window
+	Slack       = hostverify.Slack      // activity this long before a grant starts or after it ends is tolerated
 	reportDelay = statement.Seconds(30) // how long a host may take to report an event
 )
 
-// Input is the evidence that Open verifies. Only Chain, Known and LoggedUnder are trusted.
+// Input is the evidence that Open verifies. Open trusts the fields Chain, Known and LoggedUnder, and treats all others
+// as untrusted.
 type Input struct {
 	ID    string       // g-… for a grant, or e-N@HOST for a break-glass session
 	Chain policy.Chain // includes the identity provider keys that the caller fetched itself
@@ -38,8 +39,8 @@ type Input struct {
 	Removals []statement.Proof     // signed host removals that are not in Events; optional
 	Known    []statement.Enrolment // enrolments that the caller has verified by other means; optional
 	Host     statement.HostName    // verify only this host; optional
-	// AllHosts is true if Events covers every host that a label may select, including the HostDropped events of former
-	// hosts.
+	// AllHosts is true if Events includes every host that the grant's labels could have selected. For hosts that
+	// brokers have since removed, that includes their HostDropped events.
 	AllHosts bool
 	Adopted  Adoptions      // when each policy revision was adopted; required if NeedsAdoptions is true
 	Now      statement.Time // the current time, or when the events and chunks were copied
@@ -48,12 +49,13 @@ type Input struct {
 	// was in force during the grant, so that later revisions are ignored. For a grant that is not in the map, all
 	// revisions are considered.
 	LastRevisions map[string]uint64
-	// LoggedUnder maps the hash of a host enrolment or removal to the policy revision that was in force when it was
-	// logged. It is optional; see hostverify.Trust.LoggedUnder.
+	// LoggedUnder says which policy revision was in force when each host enrolment or removal was logged, keyed by the
+	// message's hash. With it, a message stays valid after its signing key has left the policy. It is optional; see
+	// hostverify.Trust.LoggedUnder.
 	LoggedUnder map[statement.Hash]uint64
 
-	// VerifiedUpTo is optional. It returns the time up to which a machine's reports are verified, or zero if the
-	// machine may be holding back reports.
+	// VerifiedUpTo returns the time up to which a machine's reports have been verified. It returns zero if the machine
+	// may still have reports that it has not sent. The function may be nil.
 	VerifiedUpTo func(hostverify.Reporter) statement.Time
 }
 
@@ -70,7 +72,7 @@ type Access struct {
 	ID    string
 	Who   string           // the grant's holder, or the break-glass custodians
 	Grant *broker.Grant    // nil for a break-glass session or an unproven grant
-	Proof hostverify.Grant // the proof of Grant
+	Proof hostverify.Grant // the result of verifying the grant's signed request and approvals
 	// From and Until are the period of the access, including extensions. Until is zero if a break-glass session has no
 	// reported end.
 	From, Until statement.Time
@@ -78,23 +80,24 @@ type Access struct {
 	Recordings []*Recording // in chronological order; call Read to verify each one
 	Remarks    []Remark     // remarks that are not specific to one recording
 
-	VerifiedUpTo map[statement.HostName]statement.Time // the result of Input.VerifiedUpTo for each host
+	VerifiedUpTo map[statement.HostName]statement.Time // the time up to which each host's reports are verified; see Input
 
 	chain      policy.Chain
 	adopted    Adoptions
-	revision   uint64 // the policy revision under which the grant was proved
+	revision   uint64 // the policy revision against which the grant's request and approvals were verified
 	breakglass string // the ID of a break-glass session; empty for a grant
 	now        statement.Time
 	hosts      []statement.HostName
 	machines   []*machine       // machines on which the grant could have been used, sorted by name and age
-	limits     []verdict.Reason // shortcomings of the input, which affect the verdict but have no Remark
+	limits     []verdict.Reason // further reasons for the verdict, not shown as remarks, such as an unknown set of hosts
 }
 
 // Open verifies what the audit log says about a grant or break-glass session. If the log does not prove the access, the
 // result has a fault among its Remarks and no recordings.
 func Open(in Input) *Access { return NewLog(in).Open(in.ID, in.Listed) }
 
-// Open is like the package's Open, for one grant or break-glass session in the log. listed may be nil.
+// Open verifies what the log says about the grant or break-glass session with the given ID, like the package-level
+// function Open. The "listed" argument holds the recordings that stores claim to have, and may be nil.
 func (l *Log) Open(id string, listed []Listed) *Access {
 	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.in.Adopted, now: l.in.Now, VerifiedUpTo: map[statement.HostName]statement.Time{}}
 	var account hostverify.Account
@@ -115,8 +118,8 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	for _, reporter := range account.Reporters() {
 		a.machines = append(a.machines, a.machineOf(reporter))
 		name := reporter.Host.Name()
-		// If several machines have had this host name, use only the oldest. A replacement machine's reports say nothing
-		// about whether its predecessor's reports are complete.
+		// If a host was replaced, several machines share its name. Take the verified time from the oldest machine only,
+		// because a replacement's reports cannot show that the old machine's reports are complete.
 		_, isReplacement := a.VerifiedUpTo[name]
 		if l.in.VerifiedUpTo != nil && !isReplacement {
 			a.VerifiedUpTo[name] = l.in.VerifiedUpTo(reporter)
@@ -135,7 +138,8 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	return a
 }
 
-// remark adds a remark. A remark about a host that has no time of its own applies to the whole window.
+// remark adds r to a.Remarks. If r names a host but no time period, it gets the whole period of the grant or
+// break-glass session.
 func (a *Access) remark(r Remark) {
 	if r.Host != "" && r.From == 0 && r.Until == 0 {
 		r.From = a.From
@@ -155,8 +159,11 @@ func (a *Access) tellGaps(account hostverify.Account) {
 	}
 }
 
-// readBreakglassSession sets a.Who and a.revision from the host's report that the break-glass session began. Hosts use
-// the same kind of report to say that part of their local session log is missing. In that case it adds a remark.
+// readBreakglassSession finds the host's report that the break-glass session began, and sets a.Who and a.revision from
+// it.
+//
+// The report may not describe a real session: a host sends the same kind of report if part of its local session log is
+// missing. A remark about that gap is then added.
 func (a *Access) readBreakglassSession() {
 	for _, m := range a.machines {
 		for _, r := range m.reports {
@@ -179,8 +186,8 @@ func (a *Access) readBreakglassSession() {
 	}
 }
 
-// hostsToJudge returns the hosts whose reports the access depends on, plus any host for which a store lists a
-// recording. If only is set, it returns just that host.
+// hostsToJudge returns the hosts to verify: those whose reports are needed for this grant or break-glass session, and
+// those for which a store lists a recording. If the "only" argument names a host, just that host is returned.
 func hostsToJudge(account hostverify.Account, listed []Listed, only statement.HostName) []statement.HostName {
 	if only != "" {
 		return []statement.HostName{only}
@@ -196,12 +203,12 @@ func hostsToJudge(account hostverify.Account, listed []Listed, only statement.Ho
 // Hosts returns the hosts that the verdict depends on, sorted.
 func (a *Access) Hosts() []statement.HostName { return slices.Clone(a.hosts) }
 
-// IsRecorded reports whether the access has session recordings, or may have been required to have them. It returns
-// false only if the audit log proves the access, there is no recording, and no policy revision at the time required
-// one.
+// IsRecorded reports whether this grant or break-glass session has recordings, or perhaps should have. When in doubt it
+// returns true. It returns false only if the access was verified, has no recording, and needed none under any policy
+// revision at the time.
 //
-// Even a role that does not require recording can have recordings, because a sudo run is recorded if another of the
-// user's grants requires it.
+// A grant can have recordings even if its role does not require them. A sudo run is also recorded if another of the
+// user's grants requires that.
 func (a *Access) IsRecorded() bool {
 	if a.From == 0 || len(a.Recordings) > 0 {
 		return true
@@ -209,8 +216,8 @@ func (a *Access) IsRecorded() bool {
 
 	last := a.chain.Ref().Revision
 	if !slices.ContainsFunc(a.Remarks, func(r Remark) bool { return r.Kind.IsFault() || r.Kind == Running }) {
-		// No host report is missing, and each names the policy revision that its host was using. Revisions after the
-		// newest of those can therefore be ignored.
+		// Ignore revisions that are newer than any that the hosts used during this access. We know which they used,
+		// because each report names its host's revision, and no report is missing.
 		last = a.revision
 		for _, m := range a.machines {
 			for _, r := range m.reports {
@@ -245,5 +252,5 @@ func (a *Access) isAbout(r placed) bool {
 	return r.Grant == a.ID
 }
 
-// isOver reports whether hosts have had time to report the end.
+// isOver reports whether the grant or break-glass session ended long enough ago for hosts to have reported its end.
 func (a *Access) isOver() bool { return a.Until != 0 && a.now > a.Until.Add(Slack) }

@@ -30,7 +30,8 @@ type forgery struct {
 	report *statement.Report // the unverified content; nil for an enrolment
 }
 
-// NewLog verifies the events of an input. It does not use ID and Listed.
+// NewLog verifies the audit log events in in.Events. It ignores in.ID and in.Listed, which the caller passes to
+// Log.Open instead.
 func NewLog(in Input) *Log {
 	l := &Log{trust: hostverify.Trust{Chain: in.Chain, LoggedUnder: in.LoggedUnder}, in: in,
 		dossiers: map[broker.GrantID]broker.Dossier{}, opened: map[broker.GrantID]*event.GrantOpened{},
@@ -81,7 +82,8 @@ func NewLog(in Input) *Log {
 // Trust returns the policy history, together with the identity provider keys found in the events.
 func (l *Log) Trust() hostverify.Trust { return l.trust }
 
-// VerifyReport verifies a report from outside the log against the host enrolments in the log.
+// VerifyReport verifies a host's signed report that is not among l's events. It takes the host's key from the
+// enrolments in l.
 func (l *Log) VerifyReport(p statement.Proof) (hostverify.Report, error) {
 	return l.fleet.VerifyReport(p)
 }
@@ -118,9 +120,9 @@ func (l *Log) addReport(e *event.HostReported) {
 	}
 }
 
-// tellForgeries adds a remark for each forged message that is relevant to the access: a report about it, or the
-// enrolment of a host that it may cover. Forged reports about anything else are ignored, so at most they show up as
-// missing reports.
+// tellForgeries adds a remark for each forged message that concerns this grant or break-glass session. That is a report
+// about the access itself, or the enrolment of a host that the access may cover. Other forged reports get no remark,
+// but may still show up as missing reports.
 func (l *Log) tellForgeries(a *Access) {
 	for _, f := range l.forgeries {
 		if (f.report != nil && a.isAbout(placed{Report: *f.report})) ||
@@ -130,7 +132,8 @@ func (l *Log) tellForgeries(a *Access) {
 	}
 }
 
-// proveGrant proves a grant from its signed messages, and follows its extensions.
+// proveGrant verifies the signed request and approvals of the grant a.ID, and those of any requests that extended the
+// grant.
 func (l *Log) proveGrant(a *Access) error {
 	id := broker.GrantID(a.ID)
 	d, isFiled := l.dossiers[id]

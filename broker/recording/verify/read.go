@@ -22,14 +22,14 @@ type Step struct {
 	Remark *Remark
 	Header recording.Header
 	Piece  recording.Piece
-	Events []recording.Event // untrusted content; empty if no identity can decrypt the chunk
+	Events []recording.Event // decrypted, untrusted content; empty if the caller has no key for this chunk
 }
 
 // Result is what Read found.
 type Result struct {
 	Sound  uint64         // how many valid chunks were passed to the callback
 	Pieces uint64         // the highest number of a valid chunk
-	Until  statement.Time // when the last valid chunk was sealed
+	Until  statement.Time // when the host encrypted and signed the last valid chunk
 	Locked uint64         // how many chunks the caller's keys cannot decrypt
 }
 
@@ -43,7 +43,7 @@ type reader struct {
 	take       func(Step) error
 	err        error // the first error from the take callback
 
-	previous   []statement.Hash // hashes of every version of the chunk that was read last
+	previous   []statement.Hash // hash of the chunk read last; several if the host signed conflicting versions
 	confirmed  uint64           // the last chunk number that was compared with the audit log
 	isLast     bool
 	isLate     bool // activity outside the grant's window has already been reported
@@ -52,11 +52,13 @@ type reader struct {
 	complaints []complaint
 }
 
-// Read verifies a recording and calls take for each valid chunk in order, with remarks at the positions where they
-// apply. Without identities it decrypts nothing. It fails only if take does.
+// Read verifies a recording. It passes each valid chunk to the take callback in order, interleaved with remarks about
+// any problems. It decrypts the chunks only if private keys are given in identities. It returns an error only if the
+// callback does.
 //
-// The host signed each of these chunks for that position in this recording. A mismatch with the audit log only shows at
-// the next chunk whose hash was logged, so the verdict is not known until all remarks have arrived.
+// A chunk counts as valid if the host signed it for that position in this recording. It may still turn out to
+// contradict the audit log, which has the hashes of only some chunks. Such a mismatch is noticed at the next chunk with
+// a logged hash, so the verdict is not known until Read returns.
 func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity, take func(Step) error) (Result, error) {
 	r := &reader{access: a, rec: rec, identities: identities, take: take, anchors: map[uint64][]placed{}}
 	rec.isRead = false
@@ -91,7 +93,8 @@ func (r *reader) about() Remark {
 	return Remark{Host: r.rec.Host, Session: r.rec.Session, Recording: r.rec.ID}
 }
 
-// aboutPieces starts a remark about a range of chunks. The remark's period begins where the last valid chunk ended.
+// aboutPieces returns a Remark about the chunks numbered first to last, without a kind or text yet. Its time period
+// starts at the end of the last valid chunk.
 func (r *reader) aboutPieces(first, last uint64, until statement.Time) Remark {
 	about := r.about()
 	about.First = first
@@ -155,7 +158,8 @@ func (r *reader) takeNumber(twins []piece) {
 	r.checkAnchors()
 }
 
-// checkBeginning checks that the grant covers the time, account and host in the first valid header.
+// checkBeginning checks that the grant allowed the recorded session: its start time, its account and its host. The
+// header h is that of the first valid chunk.
 func (r *reader) checkBeginning(h recording.Header) {
 	a := r.access
 	about := r.about()
@@ -185,7 +189,8 @@ func (a *Access) laterOpens(account statement.Account) bool {
 	return false
 }
 
-// checkAnchors compares the chunk that was just read with the hashes that the audit log has for its number.
+// checkAnchors checks the chunk that was just read against the audit log. If the host logged a hash for this chunk
+// number, the chunk must have that hash.
 func (r *reader) checkAnchors() {
 	for _, report := range r.anchors[r.Pieces] {
 		if !slices.Contains(r.previous, report.Anchor.Newest) {
@@ -249,8 +254,8 @@ func timeOf(h recording.Header, e recording.Event) statement.Time {
 	return h.Began.Add(statement.Seconds(e.At / time.Second))
 }
 
-// checkWindow reports, at most once, activity after the grant ended. The end of a recording is not activity, because a
-// host may write it at any later time.
+// checkWindow adds a remark if the session was still active after the grant ended, at most once per recording. Pass
+// isActivity=false for the marker that ends a recording, because a host may write that marker long afterwards.
 func (r *reader) checkWindow(at statement.Time, isActivity bool) {
 	if a := r.access; isActivity && !r.isLate && a.Grant != nil && at > a.Until.Add(Slack) {
 		about := r.about()
@@ -360,8 +365,8 @@ func (r *reader) isOver() bool {
 		slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return r.access.endedOn(m, r.rec) })
 }
 
-// endedOn reports whether both the grant and the recorded session ended more than reportDelay ago, according to a
-// machine's reports.
+// endedOn reports whether the machine m has reported the end of both the grant and the recorded session. Both must have
+// ended more than reportDelay ago, so that the last reports have had time to arrive.
 func (a *Access) endedOn(m *machine, rec *Recording) bool {
 	return rec.closed != 0 && slices.ContainsFunc(m.reports, func(r placed) bool {
 		return a.isAbout(r) && r.What == statement.GrantEnded && !r.IsEndAhead() &&

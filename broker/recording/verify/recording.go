@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Recording is a session recording that has a hash in the audit log, or that a store lists. If it is only listed,
-// nothing about it is proven until Read finds a valid chunk.
+// Recording is one session recording. We know of it either from a hash in the audit log, or because a store claims to
+// have it. In the second case, nothing about the recording is verified until Read finds a valid chunk.
 type Recording struct {
 	Listed
 	Service string            `json:"service"` // sshd or sudo
@@ -21,22 +21,22 @@ type Recording struct {
 	// Under is set if the host filed the recording under a different grant from the one that allowed the session. It is
 	// the ID of that other grant.
 	Under string `json:"recorded_under,omitzero"`
-	// AllowedBy is the ID of the grant that allowed the recorded sudo run. The recording should be shown with that
-	// grant, even if the host filed it under another. AllowedBy is empty unless the audit log has a hash of the
-	// recording.
+	// AllowedBy is the ID of the grant that allowed the recorded sudo command. Show the recording with that grant, even
+	// if the host stored it under another of the user's grants. The field is set only for recordings that have a hash
+	// in the audit log.
 	AllowedBy string `json:"-"`
 
 	machines []*machine // the machines that may have signed the chunks
 	anchors  []placed   // the reports that carry chunk hashes, in sequence
 	opened   order      // position of the report that opened the session
 	closed   statement.Time
-	revision uint64         // the host's policy revision when the recording began
+	revision uint64         // the policy revision that the host was using when the recording began
 	until    statement.Time // when the grant or break-glass session ends
 	isRead   bool
 	reasons  []verdict.Reason // the problems that Read found
 }
 
-// addAnchored adds the recordings that a machine's reports name.
+// addAnchored adds to a.Recordings each recording of this access whose hash the machine m reported to the audit log.
 func (a *Access) addAnchored(m *machine) {
 	found := map[statement.RecordingID]*Recording{}
 	for _, r := range m.reports {
@@ -86,8 +86,9 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 			}
 			rec.addSession(m, opened)
 		}
-		// Keep the recording with this grant, even if another grant allowed it. The other grant could find it only
-		// through a hash in the audit log, and there is none.
+		// Show the recording with this grant, even if another grant allowed the sudo command. It would otherwise be
+		// shown nowhere: verifying the other grant could find it only by its hash in the audit log, and no hash was
+		// logged.
 		rec.AllowedBy = ""
 		a.Recordings = append(a.Recordings, rec)
 	}
@@ -135,7 +136,8 @@ func (rec *Recording) newestAnchor() (newest statement.Anchor, by placed) {
 func (rec *Recording) Overlaps(since, until statement.Time) bool {
 	anchor, report := rec.newestAnchor()
 	ended := report.At
-	// A gap may mean that a process kept running after recording stopped. Assume that it ran until the access ended.
+	// If the recording has a gap, a process may have kept running after the recording stopped. Assume that the process
+	// ran until the grant or break-glass session ended.
 	if anchor.Gaps > 0 {
 		ended = max(ended, cmp.Or(rec.until, since))
 	}

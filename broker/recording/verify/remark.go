@@ -6,17 +6,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Kind says what a remark is about. Programs may rely on these words.
+// Kind says what a remark is about. Other programs may match on its values, so they must not change.
 type Kind string
 
 // Kinds of remark that mean something is wrong.
 const (
 	Unapproved     Kind = "unapproved"      // the signed messages do not prove the grant
 	OutsideGrant   Kind = "outside-grant"   // a host, account or time that the grant does not cover
-	Forged         Kind = "forged"          // an enrolment, report or chunk that the right key did not sign
+	Forged         Kind = "forged"          // an enrolment, report or chunk is not signed by the expected key
 	Unconfirmed    Kind = "unconfirmed"     // a host's enrolment cannot be verified, so brokers could have made it up
 	ReportsMissing Kind = "reports-missing" // host reports are missing, so whole sessions may be too
-	Summed         Kind = "summed"          // a host reported only session totals, which could hide an unrecorded session
+	Summed         Kind = "summed"          // a host reported only totals, not each session, so one may be unrecorded
 	Unrecorded     Kind = "unrecorded"      // a session without a recording
 	Missing        Kind = "missing"         // no store has a valid copy of some chunks
 	Altered        Kind = "altered"         // a copy of a chunk was changed
@@ -34,12 +34,12 @@ const (
 const (
 	Running     Kind = "running"     // the session or its upload may not be finished
 	Expired     Kind = "expired"     // chunks that the policy allowed brokers to delete
-	NoCommand   Kind = "no-command"  // a login without a recording, which may only have forwarded ports
+	NoCommand   Kind = "no-command"  // a login has no recording, perhaps because it only forwarded ports
 	Elsewhere   Kind = "elsewhere"   // a session that is recorded under another grant
 	Unavailable Kind = "unavailable" // a store did not answer; chunks stored only there count as missing
 )
 
-// IsFault reports whether something is wrong.
+// IsFault reports whether remarks of this kind indicate a problem, and are not just informational.
 func (k Kind) IsFault() bool {
 	switch k {
 	case Running, Expired, NoCommand, Elsewhere, Unavailable:
@@ -49,8 +49,9 @@ func (k Kind) IsFault() bool {
 	}
 }
 
-// Remark is a finding to show to the reader of a recording. Text is a whole sentence that includes the numbers and
-// times of the other fields. It may quote hosts and brokers, so escape it before display.
+// Remark is a problem or note to show to whoever views a recording. The Text field is a complete sentence, which
+// already mentions the numbers and times from the other fields. It may contain untrusted text from hosts and brokers,
+// so escape it before display.
 type Remark struct {
 	Kind      Kind                  `json:"kind"`
 	Host      statement.HostName    `json:"host,omitzero"`

@@ -24,8 +24,8 @@ func (a *Access) Reports() (all []statement.Report) {
 	return all
 }
 
-// Needs reports whether an event that names another grant is still needed to verify this access. That happens when this
-// access allowed a session, but the host reported the session under another of the user's grants.
+// Needs reports whether an event is needed to verify this grant, even though the event names a different grant. That
+// happens if this grant allowed a session, but the host reported the session under another of the user's grants.
 func (a *Access) Needs(e event.Event) bool {
 	reported, is := e.(*event.HostReported)
 	if !is {

@@ -36,19 +36,21 @@ type machine struct {
 	hostverify.Reporter
 	Name    statement.HostName
 	reports []placed       // the contents of Reporter.Reports
-	own     map[order]bool // positions of the SessionOpened reports that belong to this access
+	own     map[order]bool // the sessions of the grant being verified, keyed by their SessionOpened report's position
 }
 
-// machineOf finds the sessions that the access allowed on a machine.
+// machineOf collects one machine's reports, and works out which of its sessions belong to the grant being verified.
 func (a *Access) machineOf(from hostverify.Reporter) *machine {
 	m := &machine{Reporter: from, Name: from.Host.Name(), own: map[order]bool{}}
 	for _, r := range from.Reports {
 		m.reports = append(m.reports, placed{r.Body(), r.Place()})
 	}
 
-	// A session belongs to this grant if it was opened under the grant, or if the grant allowed a sudo command in it.
-	// The second case is for hosts up to release 0.3.0. If several grants apply, they file the session under the one
-	// that ends first, and only the command's report names the right grant.
+	// A session belongs to this grant if it was opened under the grant, or if the grant allowed a sudo command in the
+	// session.
+	//
+	// The second rule is for hosts up to release 0.3.0. If several grants apply, those hosts report the session under
+	// the grant that ends first. Only their report of the command names the right grant.
 	for _, r := range m.reports {
 		switch {
 		case a.Grant == nil || !a.isAbout(r) || r.Session == "":
@@ -71,8 +73,10 @@ func (m *machine) isInOwnSession(r placed) bool {
 	return m.own[r.order()]
 }
 
-// judgeHosts calls judgeHost for each host. During each call a.Recordings holds only that host's recordings, so that
-// the work for one host does not grow with the number of hosts.
+// judgeHosts finds the recordings and the unrecorded sessions of every host.
+//
+// It empties a.Recordings before each host, and joins the results at the end. judgeHost searches that list, and would
+// get slower with every host if the list kept growing.
 func (a *Access) judgeHosts(listed []Listed) {
 	machinesOf := map[statement.HostName][]*machine{}
 	listedOf := map[statement.HostName][]Listed{}
@@ -130,8 +134,9 @@ func (a *Access) recordsUnder(ref statement.PolicyRef) bool {
 	return a.Grant != nil && a.chain.Until(ref.Revision).Current().Roles[a.Grant.Role].Record != policy.RecordNone
 }
 
-// hasSudoAt reports whether a recording of a sudo run began within reportDelay of the given time. It is used to match a
-// command to its recording if the report has no session ID, as happens after the agent restarts.
+// hasSudoAt reports whether a sudo recording on the machine began at about the given time, give or take reportDelay. A
+// command is normally matched to its recording by session ID. But after the agent restarts, a command's report may have
+// no session ID, so the time is used instead.
 func (a *Access) hasSudoAt(m *machine, at statement.Time) bool {
 	return slices.ContainsFunc(a.Recordings, func(rec *Recording) bool {
 		return rec.Host == m.Name && rec.Service != serviceLogin && rec.Began >= at.Add(-reportDelay) && rec.Began <= at.Add(reportDelay)
@@ -169,7 +174,8 @@ func (a *Access) withoutRecording(about Remark, opened, closed placed) Remark {
 	}
 }
 
-// checkBreakglassSession checks that the host uploaded as many recordings of a break-glass session as its final report lists.
+// checkBreakglassSession checks that the host uploaded all recordings of a break-glass session. The "left" argument is
+// the host's report of the session's end, which lists the recordings that were made.
 func (a *Access) checkBreakglassSession(about Remark, m *machine, left placed) {
 	made := 0
 	for _, item := range left.Items {
@@ -181,8 +187,9 @@ func (a *Access) checkBreakglassSession(about Remark, m *machine, left placed) {
 		}
 	}
 
-	// Collect the recordings of other break-glass sessions in the same period. If sessions overlap, hosts up to release
-	// 0.4.0 file a recording only under the first, so this session's recordings may be among them.
+	// Some of this session's recordings may be stored under other break-glass sessions from the same period, so collect
+	// the recordings of those too. When sessions overlap, hosts up to release 0.4.0 store a recording only under the
+	// first session.
 	shared := map[statement.RecordingID]string{}
 	for _, r := range m.reports {
 		if r.Anchor != nil && r.Grant == "" && r.Session != a.breakglass && r.At >= a.From && r.At <= left.At.Add(Slack) {
@@ -220,9 +227,9 @@ func (m *machine) opening(session string, before order) placed {
 
 // sessionOf returns the SessionOpened report of the session that r belongs to.
 //
-// It compares timestamps as well as session IDs, because reports of a recording's hash can be sent out of order. After
-// a reboot, such a report may come after a new session has reused the ID. Hosts up to release 0.3.0 may also send it
-// before the session's SessionOpened.
+// It compares timestamps as well as session IDs, because the report with a recording's hash can arrive out of order.
+// After a reboot it can be so late that a new session has already reused the ID. From hosts up to release 0.3.0, it can
+// also arrive before the session's own SessionOpened report.
 func (m *machine) sessionOf(r placed) placed {
 	hadBegun := func(s placed) bool {
 		return s.What == statement.SessionOpened && s.Session == r.Session && s.At <= r.At
@@ -236,8 +243,8 @@ func (m *machine) sessionOf(r placed) placed {
 	if i := slices.IndexFunc(m.reports[end:], hadBegun); i >= 0 {
 		return m.reports[end+i]
 	}
-	// No session began before r's timestamp, so the host's clock must have been set back. Rely on the order of the
-	// reports alone.
+	// By the timestamps, r is older than every session with its ID, so the host's clock must have been set back. Ignore
+	// the timestamps, and use the last such session that was reported before r.
 	return m.opening(r.Session, r.order())
 }
 

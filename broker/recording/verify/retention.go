@@ -5,15 +5,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Adoptions maps each policy revision's number to the time at which the brokers adopted it, which the revision itself
-// does not say. The times are needed to tell when recordings could be deleted, because a shortened retention period
-// takes effect only policy.ShorterKeepDelay after adoption.
+// Adoptions says when each policy revision took effect on the brokers, by revision number. The revisions themselves do
+// not contain that time. It is needed to tell when brokers were allowed to delete recordings, because they must wait
+// for policy.ShorterKeepDelay before they apply a shorter retention period.
 //
-// Nil means that the times are unknown, as in evidence written by 0.3.0. The delay is then assumed to have passed.
+// A nil map means that the times are unknown, as in evidence that release 0.3.0 exported. The wait is then assumed to
+// be over.
 type Adoptions map[uint64]statement.Time
 
-// NeedsAdoptions reports whether the caller must supply the revisions' adoption times in Input.Adopted. They are needed
-// only if some revision shortened the retention period of recordings.
+// NeedsAdoptions reports whether the caller must fill in Input.Adopted, which says when each policy revision took
+// effect. Those times matter only if some revision shortened the retention period of recordings.
 func NeedsAdoptions(chain policy.Chain) bool {
 	var before statement.Seconds
 	for _, span := range chain.Spans(1, policy.TopicRecordings) {
@@ -41,8 +42,8 @@ func (times Adoptions) inForce(span policy.RevisionSpan, now statement.Time) (fr
 	return at(span.First), at(span.Last + 1)
 }
 
-// expiredBy checks whether brokers were allowed to delete a chunk that was written at the given time. If so, it returns
-// the retention period that had run out. It returns 0 if they must still have the chunk.
+// expiredBy returns the retention period under which brokers were allowed to delete a chunk, or 0 if they must still
+// have the chunk. The "sealed" argument is when the host wrote the chunk.
 func (a *Access) expiredBy(rec *Recording, sealed statement.Time) statement.Seconds {
 	var retention policy.Retention
 	for _, span := range a.chain.Spans(1, policy.TopicRecordings) {

@@ -23,7 +23,7 @@ type Store struct {
 // Limits that apply while reading one recording's chunks from one store.
 const (
 	lookAhead  = 8    // chunks to buffer, so that a few out of order are still played in order
-	maxUnsound = 1000 // a store is abandoned after this many invalid or repeated chunks
+	maxUnsound = 1000 // stop reading from a store after it has sent this many invalid or repeated chunks
 )
 
 // piece is a chunk that has been verified to belong to this recording and to be signed by its host.
@@ -150,8 +150,8 @@ func (r *reader) complain(s *stream, kind Kind, number uint64, what string) {
 	}
 }
 
-// tellComplaints reports the problems that were found in the stores' copies of chunks, as remarks. Problems with chunks
-// after number upTo stay queued.
+// tellComplaints emits a remark for each queued problem with a chunk whose number is at most upTo. Problems with later
+// chunks stay in the queue.
 func (r *reader) tellComplaints(upTo uint64) {
 	slices.SortStableFunc(r.complaints, func(x, y complaint) int { return cmp.Compare(x.number, y.number) })
 	for ; len(r.complaints) > 0 && r.complaints[0].number <= upTo; r.complaints = r.complaints[1:] {
@@ -163,7 +163,9 @@ func (r *reader) tellComplaints(upTo uint64) {
 	}
 }
 
-// nextPieces removes the lowest-numbered chunk from every stream, and returns its distinct versions.
+// nextPieces returns the next chunk of the recording, and removes it from every store's buffer. That is the
+// lowest-numbered chunk that any store still has. If there are different chunks with that number, it returns all of
+// them.
 func (r *reader) nextPieces(streams []*stream) (twins []piece) {
 	var lowest uint64
 	for _, s := range streams {

@@ -29,8 +29,8 @@ func (a *Access) Verdict() verdict.Verdict {
 	return verdict.Of(reasons...)
 }
 
-// judgeByAnchors judges a recording by the host's newest report about it, without reading chunks. It returns the zero
-// Remark if that report shows nothing missing.
+// judgeByAnchors checks whether a recording is complete, using only the host's newest report about it in the audit log.
+// It reads no chunks. It returns the zero Remark if the report shows nothing missing.
 func (a *Access) judgeByAnchors(rec *Recording) Remark {
 	anchor, report := rec.newestAnchor()
 	about := Remark{Host: rec.Host, Session: rec.Session, Recording: rec.ID, From: rec.Began}
@@ -51,8 +51,8 @@ func (a *Access) judgeByAnchors(rec *Recording) Remark {
 	return about.saying(Running, "the recording of %s on %s is not finished", rec.Session, rec.Host)
 }
 
-// Reasons converts a remark into a reason for the verdict, with the remark's kind as its code. It returns nothing for a
-// harmless remark.
+// Reasons returns how a remark affects the overall verdict. A problem gives one verdict.Reason, whose code is the
+// remark's kind. A harmless remark gives nil.
 func (a *Access) Reasons(r Remark) []verdict.Reason {
 	reason := verdict.Reason{State: verdict.Failed, Code: verdict.Code(r.Kind), Host: r.Host, From: r.From, Until: r.Until,
 		Grant: a.grantID(), Text: r.Text}
@@ -60,8 +60,8 @@ func (a *Access) Reasons(r Remark) []verdict.Reason {
 	case "", NoCommand, Unavailable:
 		return nil
 	case Elsewhere:
-		// Without a host, the remark only says that this grant extends another, under which earlier sessions are
-		// recorded. Nothing is missing.
+		// An Elsewhere remark that names no host is harmless. It only says that this grant extends an earlier grant,
+		// and that the earlier sessions are recorded under that grant.
 		if r.Host == "" {
 			return nil
 		}

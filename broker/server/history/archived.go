@@ -46,12 +46,12 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 	return nil
 }
 
-// neededBefore returns the events to keep a copy of when those with index < size are archived, because API responses
-// and notifications still need them. The caller holds mu.
+// neededBefore returns the events with index < size that API responses and notifications still need. The history keeps
+// a copy of those events when that part of the audit log is archived. The caller holds mu.
 //
-// For a request that users may still look up, it keeps all events except host reports. For a break-glass session, it
-// keeps the start while the session is open, and the end while it awaits review. It also keeps the answers to
-// eligibility reviews.
+// For a request that users may still look up, all events except host reports are needed. For a break-glass session that
+// is still open, its first event is needed. For one that awaits review, the report of its end is needed. The answers to
+// eligibility reviews are needed too.
 func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 	d := h.derived.Detector
 	needed := d.Answers()
@@ -167,8 +167,8 @@ func (l indexes) where(keep func(uint64) bool) (kept indexes) {
 	return kept
 }
 
-// fromLastBefore removes the numbers below first from an ascending list, except for the largest of them. For example,
-// [1 4 7 9] with first=8 becomes [7 9]. The number passed as "also" is never removed.
+// fromLastBefore returns the tail of an ascending list, starting at the last number that is less than "first". For
+// example, [1 4 7 9] with first=8 gives [7 9]. If the list contains the number "also", that number is kept too.
 func (l indexes) fromLastBefore(first, also uint64) indexes {
 	all := slices.Collect(l.all)
 	at, _ := slices.BinarySearch(all, first)

@@ -1,13 +1,16 @@
 // Package history holds what a broker derives from its whole audit log: alerts, and an index of events by user, host,
-// role and time. The replicated state cannot provide these, because it forgets everything an hour after it ends.
+// role and time. The replicated state cannot provide these, because it forgets each request and grant an hour after its
+// end.
 //
-// Each broker follows its own log asynchronously, so the history never delays a decision. The history file only speeds
-// up the next start, and is rebuilt if it is missing or damaged. When events are archived and dropped, the indexes
-// forget them (archived.go). If the file is lost after that, the alert baselines are copied from another broker
-// (restart.go).
+// Each broker follows its own log asynchronously, so the history never delays a decision. The history is saved to a
+// file to speed up the next start, and is rebuilt from the log if that file is missing or corrupt.
 //
-// The alert rules are in package alert, which clients import for its types. They are separate because this package
-// links the state machine.
+// When old events are archived and deleted, they are also removed from the indexes (archived.go). The alert rules'
+// record of normal behaviour can then no longer be rebuilt. If the file is lost after that, this record is copied from
+// another broker (restart.go).
+//
+// The alert rules are in a separate package, alert. Clients can thus import the alert types without pulling in the
+// state machine, which this package imports.
 //
 // Read history.go first, then run.go.
 package history

@@ -130,7 +130,8 @@ func (h *History) haveSameAsker(a, b *event.RequestFiled) bool {
 	return x != nil && y != nil && x.Subject != "" && x.Issuer == y.Issuer && x.Subject == y.Subject
 }
 
-// withLastReports reads a thread's events, omitting older host reports beyond maxReportsRead or maxBytesRead.
+// withLastReports reads the events of one request. It keeps only the newest host reports, up to the limits
+// maxReportsRead and maxBytesRead. If it left any out, isPartial is true.
 func (h *History) withLastReports(t thread) (events []event.Event, isPartial bool, err error) {
 	reports := 0
 	size := 0

@@ -16,18 +16,19 @@ import (
 // fileVersion is the format version of the history file. Increase it whenever the fields or logic of the index or of
 // package alert change.
 //
-// A file with a different version is currently rebuilt from the audit log. That loses alerts and baselines once old
-// events have been archived. So after an increase, Load must still be able to read version 5 and all later ones.
+// When you increase it, also teach Load to read the older files, from version 5 on. Today a file with any other version
+// is discarded, and the history is rebuilt from the audit log. If old events have been archived, that loses their
+// alerts and what the alert rules had learned from them.
 const fileVersion = 5
 
 // saved is the content of the history file. It is stored as JSON, preceded by the SHA-256 of that JSON.
 type saved[D derived | jsontext.Value] struct {
 	Version int
-	Sum     statement.Hash // hash of the events that Derived was built from
+	Sum     statement.Hash // the audit log's running hash after the last event that the saved history covers
 	Derived D
 
 	Blocks    Blocks
-	BlocksSum statement.Hash // hash of the events before Blocks.End
+	BlocksSum statement.Hash // the audit log's running hash at the index Blocks.End
 }
 
 // Blocks holds all key block and unblock events with an index below End.

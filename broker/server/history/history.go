@@ -19,7 +19,7 @@ import (
 type Log interface {
 	// Events returns at most limit events from index on, and a channel that is closed once there are more.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
-	// Sum returns the value of the hash chain after the given number of events.
+	// Sum returns a running hash that covers the given number of events, counted from the start of the log.
 	Sum(events uint64) (statement.Hash, error)
 	// First returns the index from which the log is complete. Earlier events are available only if the archive snapshot
 	// keeps them.
@@ -30,16 +30,16 @@ type Log interface {
 
 // History holds the alerts and indexes derived from a broker's audit log. It is safe for concurrent use.
 type History struct {
-	// Blocks holds the events that block and unblock keys. This package only stores them in the history file. Package
-	// server reads them from the audit log itself, so that a block reaches hosts without waiting for the history to
-	// catch up.
+	// Blocks holds the events that block and unblock keys, so that they are saved in the history file. This package
+	// does not collect them. Package server does, directly from the audit log, so that a block reaches hosts even if
+	// the history is lagging behind.
 	Blocks atomic.Pointer[Blocks]
 
 	log  Log
 	tell func(summary.Event)
 
 	saving  sync.Mutex   // held while the file is written, so that no older content replaces it
-	mu      sync.RWMutex // guards derived; held for writing while one batch is read
+	mu      sync.RWMutex // guards the derived field; write-locked for one batch of events at a time
 	derived derived
 }
 
@@ -49,8 +49,8 @@ type derived struct {
 	ByPerson map[statement.Person]*indexes
 	Index    *index
 	First    uint64 `json:",omitzero"` // earlier events have been removed from the indexes
-	// Retained holds the archived events that are still needed (see neededBefore). The map is replaced, never modified
-	// in place.
+	// Retained holds copies of the archived events that API responses and notifications still need, by event index (see
+	// neededBefore). To change the map, replace it with a new one; never modify it in place.
 	Retained map[uint64][]byte `json:",omitempty"`
 
 	// Subjects remembers the SSO identities that used each user name in events that have since been archived.
@@ -100,7 +100,8 @@ func (h *History) readBatch() (n int, err error) {
 	return n, err
 }
 
-// read passes the next events to the detector and the indexes, and returns their summaries.
+// read decodes the next events of the audit log, runs the alert rules on them, and adds them to the indexes. It returns
+// a summary of each event.
 func (d *derived) read(leaves [][]byte) (rows []summary.Event, err error) {
 	for _, leaf := range leaves {
 		e, err := event.DecodeUnchecked(leaf)
@@ -117,7 +118,8 @@ func (d *derived) read(leaves [][]byte) (rows []summary.Event, err error) {
 	return rows, nil
 }
 
-// change calls fn under the lock, then calls h.tell for each row that fn returns and each alert that it raised.
+// change lets fn update the alert detector while h.mu is held. It then passes the event summaries that fn returns, and
+// any new alerts, to the h.tell callback.
 func (h *History) change(fn func(*alert.Detector) []summary.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

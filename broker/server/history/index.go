@@ -25,8 +25,10 @@ type index struct {
 	numbers map[string]int // maps an ID to the position of its newest thread in Threads
 }
 
-// thread groups the events of one request or break-glass session. A late host report that belongs to neither gets a
-// thread of its own, without an ID.
+// thread groups the events of one request or break-glass session.
+//
+// A thread without an ID is a special case. It holds a single host report that reached the audit log late, and belongs
+// to no request or session (see threadOf).
 type thread struct {
 	ID          string `json:",omitzero"`
 	First       uint64
@@ -37,16 +39,18 @@ type thread struct {
 	// is 1 for a host report or for the reporting host's enrolment, and 0 for anything else.
 	Events indexes
 
-	// ends lists the hosts' GrantEnded reports for a label-based grant, and may be nil. It only lets ReportsOf skip
-	// those reports, so it is not saved.
+	// ends lists the reports in which hosts say that this grant has ended. It is filled only for grants that select
+	// hosts by label, and may be nil. It is just an optimisation that lets ReportsOf skip those reports, so it is not
+	// saved in the history file.
 	ends *indexes
 }
 
-// postings lists the threads and events that mention one user, role or host.
+// postings is the index entry for one user, role or host. It lists the requests, break-glass sessions and other events
+// that mention that user, role or host.
 type postings struct {
 	Threads indexes // positions in index.Threads
-	// Events lists the events that are not part of any request or break-glass session. For a host, it also lists the
-	// host's reports that are part of one.
+	// Events lists the standalone events, which belong to no request or break-glass session. In a host's entry, it also
+	// lists all other reports from that host.
 	Events indexes
 }
 
@@ -82,7 +86,8 @@ func newIndex() *index {
 		Pools: map[statement.PoolName]labelSet{}, numbers: map[string]int{}}
 }
 
-// resume rebuilds x.numbers from x.Threads, for example after the index was loaded from JSON.
+// resume rebuilds x.numbers, the map that finds a request or break-glass session by its ID. That is necessary after
+// loading the index, for example, because the map is not saved.
 func (x *index) resume() {
 	x.numbers = make(map[string]int, len(x.Threads))
 	for n, t := range x.Threads {
@@ -129,9 +134,11 @@ func (x *index) add(e event.Event, row summary.Event, doc *policy.Document) {
 	x.addToThread(n, e, row)
 }
 
-// threadOf returns the position in x.Threads of the request or break-glass session that an event belongs to. It creates
-// the thread if this is its first event. A host report that belongs to no thread gets its own if it was logged late, so
-// that the index records when it really happened.
+// threadOf returns the position in x.Threads of the request or break-glass session that an event belongs to. If this is
+// the first event of either, it adds a new thread.
+//
+// It also adds a thread for a standalone host report that reached the audit log late. A thread stores a time span, so a
+// search can then find the report by when it really happened.
 func (x *index) threadOf(row summary.Event) (n int, found bool) {
 	n, found = x.numbers[row.Thread()]
 	begins := row.BeginsThread()
@@ -168,7 +175,9 @@ func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 		t.cover(e.Grant.Until)
 	case *event.HostReported:
 		h := entryOf(x.Hosts, e.Host)
-		if t.ByLabel || h.Enrolled > t.First { // readers need the enrolment to check that the grant covers the host
+		// Include the event that enrolled the host. Whoever reads this report needs that event to check that the grant
+		// covers the host.
+		if t.ByLabel || h.Enrolled > t.First {
 			t.Events.add(2*h.Enrolled + 1)
 		}
 		t.Open = row.BeginsThread() || (t.Open && row.Detail != string(statement.HostLeft))

@@ -44,7 +44,8 @@ func (b bits) addAll(l indexes) bits {
 	return b
 }
 
-// and returns the intersection of two sets, treating a nil b as the set of all numbers. It may modify b.
+// and returns the intersection of b and other, and may overwrite b with the result. A nil b means "no restriction", so
+// the result is then other.
 func (b bits) and(other bits) bits {
 	if b == nil {
 		return other
@@ -55,7 +56,7 @@ func (b bits) and(other bits) bits {
 	return b
 }
 
-// from returns at most limit members that are n or greater.
+// from returns the numbers in the set that are n or greater, in ascending order. It returns at most limit numbers.
 func (b bits) from(n uint64, limit int) (found []uint64) {
 	for ; n/64 < uint64(len(b)) && len(found) < limit; n++ {
 		if b[n/64] == 0 {

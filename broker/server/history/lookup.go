@@ -12,18 +12,20 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor searches the index for an auditor's query, and returns one page of event indexes. Besides the events that
-// may match, it includes their context: requests, grants, host enrolments and policies. If the query gives only a time
-// period, it matches only the events of requests and break-glass sessions.
+// EventsFor returns one page of the indexes of the events that may match an auditor's query. It includes the events
+// that are needed to interpret the matches: requests, grants, host enrolments and policy revisions.
+//
+// A query that gives nothing but a time period finds only the events of requests and break-glass sessions.
 func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.derived.Index.find(l, h.derived.Detector.Events).from(from, limit)
 }
 
-// ReportsOf returns one page of the event indexes of host reports about a request's grant. It does not check that the
-// grant covers the reporting host. The result may also contain host enrolments. If skipEnds is true, GrantEnded reports
-// may be left out.
+// ReportsOf finds the reports that hosts sent about a request's grant, and returns one page of their event indexes.
+//
+// The caller must filter the result. It can include host enrolments, and reports from hosts that the grant does not
+// cover. With skipEnds, reports that the grant has ended are left out where possible, but some may remain.
 func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEnds bool) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -43,8 +45,9 @@ func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEn
 		if len(found) == limit {
 			break
 		}
-		// An odd value marks a host report or enrolment, and flagged/2 is its index (see thread.Events). Indexes that
-		// are out of order are skipped. That loses no report, because only enrolments can be out of order.
+		// Each value is an event's index times two, plus one for a host report or enrolment (see thread.Events). Take
+		// only those odd values, and only if the index is higher than the last. That loses no report, because reports
+		// are stored in order. Only enrolments can be out of order.
 		if flagged%2 == 1 && flagged/2 > after {
 			after = flagged / 2
 			if _, isSkipped := slices.BinarySearch(skipped, after); !isSkipped {
@@ -69,8 +72,8 @@ func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error)
 	return all[0], err
 }
 
-// EventsIn returns a request's events of type E, which must not be a host report. If the request is no longer current,
-// its archived events may be missing.
+// EventsIn returns a request's events of type E. It never finds host reports. If the request ended more than an hour
+// ago, events that have been archived may be missing from the result.
 func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err error) {
 	var candidates []uint64
 	h.mu.RLock()
@@ -124,7 +127,8 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 		}
 		first = min(first, t.First)
 		end = max(end, t.Events.Last/2)
-		// A later policy revision may make the host match the grant's labels, so search to the end of the log.
+		// Include the policy revisions up to the end of the log. The grant selects hosts by label, and a later revision
+		// may have given the host those labels.
 		if t.ByLabel && l.Host != "" {
 			end = size
 		}
@@ -188,8 +192,8 @@ func (x *index) byLabelsOf(h *host) (lists []indexes) {
 	return lists
 }
 
-// touches reports whether a thread is relevant to the lookup's period: it was open then, or one of its events happened
-// or was logged then.
+// touches reports whether a request or break-glass session overlaps the time period of a query. It does if it was
+// active during the period, or if one of its events happened or was logged during the period.
 func (t *thread) touches(l summary.Lookup) bool {
 	last := statement.Time(t.Until)
 	if t.Open {

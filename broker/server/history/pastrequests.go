@@ -11,7 +11,7 @@ import (
 // Limits on how much PastRequests returns, and on how much it reads.
 const (
 	maxPast      = 100
-	maxPastRead  = 2000 // how many requests are read, including those that the user only approved or denied
+	maxPastRead  = 2000 // requests to examine; other users' requests that this user approved or denied count too
 	maxPastBytes = 4 << 20
 )
 

@@ -22,14 +22,16 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// A history cannot catch up if it ends before the oldest event that its broker still has. This happens when the broker
-// is new, was down for a long time, or lost the history file. The broker then rebuilds the index from the archive
-// snapshot and the later events, and copies the alert detector's state from another broker. The detector starts afresh
-// only if no broker has that state.
+// This file handles the case that the next events for the history to read have already been archived and deleted. That
+// happens if the broker is new, was down for a long time, or lost the history file.
+//
+// The broker then rebuilds the index from the archive snapshot and the remaining events. It copies the alert detector's
+// state from another broker, and starts a fresh detector only if no broker has that state.
 
 const (
 	askEvery = time.Second
-	// patience is how long a broker keeps asking the others for their history while the cluster is available.
+	// patience is how long a broker tries to get a copy of the history from the other brokers. The time counts only
+	// while the cluster is available.
 	patience = time.Minute
 )
 
@@ -44,8 +46,8 @@ type exported struct {
 	Subjects map[statement.Person][]Subject `json:",omitempty"`
 }
 
-// CheckExport returns nil if Export can serve a broker whose log starts at the given index. The error is of kind
-// Missing if this broker also lacks the history of the archived events.
+// CheckExport checks that this history is complete enough to send to another broker, whose oldest event has the index
+// "first". If this broker has no history of the archived events either, the error is of kind Missing.
 func (h *History) CheckExport(first uint64) error {
 	switch events := h.End().Events; {
 	case events < h.First():
@@ -150,8 +152,8 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	if err != nil {
 		return err
 	}
-	// Wait until this broker has applied all committed events. It then has at least the events from which the other
-	// broker built its history.
+	// The other broker's history may cover events that this broker has not applied yet. Wait until this broker has
+	// applied everything that is committed, which includes those events.
 	if err := r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}); err != nil {
 		return err
 	}
@@ -182,7 +184,8 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// recall builds a partial history from the archive snapshot and the given additional archived events.
+// recall starts a new history from the few archived events that are still available: those in the archive snapshot, and
+// those in the "more" argument.
 func (h *History) recall(more map[uint64][]byte) (derived, error) {
 	c, err := h.log.Carryover()
 	if err != nil {
@@ -219,7 +222,8 @@ func (h *History) recall(more map[uint64][]byte) (derived, error) {
 	return next, nil
 }
 
-// mayBeRetained reports whether an event is of a kind that neededBefore returns.
+// mayBeRetained reports whether the history might keep a copy of this kind of event after it is archived (see
+// neededBefore).
 func mayBeRetained(e event.Event) bool {
 	_, isAnswer := e.(*event.EligibilityReviewed)
 	return isAnswer || summary.Of(e).Thread() != ""

@@ -10,18 +10,19 @@ import (
 )
 
 const (
-	// longestWait is at least as long as a proposed revision can wait for signatures.
+	// longestWait is how far back to search for the event that proposed a policy revision. No proposal can wait longer
+	// than this for the stewards' signatures.
 	longestWait = 8 * statement.Day
 	// maxStewardEvents limits how many of a steward's events are searched for a policy proposal.
 	maxStewardEvents = 1000
 )
 
-// NewestRevision returns the number of the newest policy revision, and when the brokers first received it. That is when
-// it was proposed or, if there was no proposal, adopted. It returns zeros if it cannot read the event, for example
-// because it is archived.
+// NewestRevision returns the number of the newest policy revision, and when the brokers first received that revision
+// (see firstReceived). It returns zeros if the revision's event cannot be read, for example because it has been
+// archived.
 //
-// If the newest revision only cancels a delayed change, the time is that of the revision before it, because a
-// cancellation does not renew the policy's expiry date.
+// If the newest revision only cancels a delayed change, NewestRevision returns the time of the revision before. The
+// policy's expiry date still comes from that earlier revision, because a cancellation does not renew it.
 func (h *History) NewestRevision() (revision uint64, received statement.Time) {
 	var revisions []uint64 // indexes of the PolicyAdopted events
 	h.mu.RLock()
@@ -44,7 +45,9 @@ func (h *History) NewestRevision() (revision uint64, received statement.Time) {
 	return 0, 0
 }
 
-// firstReceived returns when a revision was proposed, or else announced, or else adopted.
+// firstReceived returns when the brokers first saw a policy revision. That is when a steward proposed it for signing.
+// If there was no proposal, it is when the revision's waiting period began. If there was no waiting period either, it
+// is when the revision took effect.
 func (h *History) firstReceived(adopted *event.PolicyAdopted) statement.Time {
 	received := cmp.Or(adopted.Announced, adopted.At)
 	doc, err := policy.Parse(adopted.Proof.Payload)

@@ -18,8 +18,8 @@ import (
 // Position is a place among events and alerts. The zero value is before the first event.
 type Position struct {
 	Events  uint64 `json:"events"`           // number of events before this position
-	Alerts  int    `json:"alerts"`           // number of alerts between the previous event and this position
-	Reports int    `json:"reports,omitzero"` // offset into the next event, if that is a batch of host reports
+	Alerts  int    `json:"alerts"`           // number of alerts already read since the last event
+	Reports int    `json:"reports,omitzero"` // if the next event is a batch of host reports, how many of them have been read
 }
 
 // Compare orders positions.
@@ -28,7 +28,8 @@ func (p Position) Compare(other Position) int {
 		cmp.Compare(p.Alerts, other.Alerts))
 }
 
-// Row is an event, a report in a batch or an alert, with the position after it.
+// Row is one item of the history: an event, an alert, or a single report from a batch of host reports. End is the
+// position from which to continue reading after this row.
 type Row struct {
 	summary.Event
 	End Position
@@ -85,8 +86,8 @@ func (h *History) rows(after Position, expand bool) ([]Row, error) {
 
 	slices.SortFunc(rows, func(a, b Row) int { return a.End.Compare(b.End) })
 	for i := range rows {
-		// This row is in the middle of a batch of host reports. Carry over the alert count, so that a reader who
-		// resumes here does not get the alerts before the batch again.
+		// If this row is in the middle of a batch of host reports, copy the number of alerts read from the previous
+		// position. Otherwise a reader who resumes here would again get the alerts that came just before the batch.
 		if rows[i].End.Reports > 0 {
 			rows[i].End.Alerts = after.Alerts
 		}
@@ -138,15 +139,16 @@ func (h *History) countsForEver(report *event.HostReported, id broker.RequestID,
 	}
 	opened, err := eventIn[*event.GrantOpened](h, id)
 	if opened == nil || err != nil {
-		// No grant was found. If the request has been archived, its grant may have been too, so give the report the
-		// benefit of the doubt.
+		// The event that opened the grant was not found. If the request has been archived, that event may have been
+		// too. We then cannot check, and assume that the grant covers the host.
 		return filed < h.First(), err
 	}
 	host := h.enrolmentOf(report.Host)
 	return summary.GrantScope{Filed: filed, Hosts: opened.Grant.Hosts, Labels: opened.Grant.Labels}.HasReporter(report, host), nil
 }
 
-// newestPolicy returns the current policy and ignores the requested revision, because older ones are not kept.
+// newestPolicy is a callback for functions that look up a policy by revision number. It always returns the current
+// policy, because the history does not keep older revisions.
 func (h *History) newestPolicy(uint64) (doc *policy.Document) {
 	h.WithDetector(func(d *alert.Detector) { doc = d.Document() })
 	return doc
@@ -188,8 +190,8 @@ func (h *History) FirstAt(at statement.Time) uint64 {
 	h.mu.RLock()
 	keysAndRestores := slices.Collect(h.derived.Index.Keys.all)
 	h.mu.RUnlock()
-	// The binary search below needs ascending timestamps, but they can jump back at a restore from backup. So start it
-	// no earlier than the last restore before the given time.
+	// The binary search below needs ascending timestamps, but timestamps can jump backwards after a restore from
+	// backup. So skip everything up to the last restore that happened before the given time.
 	for _, index := range slices.Backward(keysAndRestores) {
 		if index > first && !isLate(index) {
 			first = index

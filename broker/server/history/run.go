@@ -58,7 +58,7 @@ func (r Runner) Run(ctx context.Context) {
 			if r.End().Events < r.First() {
 				r.restart(ctx)
 			}
-			if r.CatchUp(ctx) == nil { // no need to handle the error: an unreadable log stops the broker
+			if r.CatchUp(ctx) == nil { // ignore errors: the broker shuts down anyway if it cannot read its audit log
 				r.act(ctx)
 			}
 			continue
@@ -90,9 +90,11 @@ func (r Runner) act(ctx context.Context) {
 	}
 }
 
-// advance runs the time-based alert rules, such as the one for silent hosts, if no new event has made them run. It does
-// nothing if this broker is cut off from the cluster or has a wrong clock, because every host would then wrongly appear
-// silent.
+// advance runs the alert rules that depend on the passing of time, such as the rule for hosts that have gone silent.
+// New events normally trigger those rules, so this is needed only while no events arrive.
+//
+// It does nothing if this broker is cut off from the cluster or has a wrong clock, because every host would then
+// wrongly appear silent.
 func (r Runner) advance(ctx context.Context) {
 	to := r.Now().Add(-settled)
 	due := false

@@ -64,8 +64,9 @@ func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject
 	return latest, nil
 }
 
-// latestOf returns the indexes of a user's latest events before the index end, in ascending order. The user's requests
-// have a limit of their own, so that newer events cannot crowd out an old request that is still open.
+// latestOf returns the indexes of a user's latest events before the index end, in ascending order. It takes up to
+// maxLookedAtForSubjects requests, plus as many events of any kind. With one shared limit, a lot of newer events could
+// push out an old request that is still open.
 func (d *derived) latestOf(person statement.Person, end uint64) []uint64 {
 	var requests []uint64
 	for n := range cmp.Or(d.Index.People[person], &postings{}).Threads.all {
@@ -80,8 +81,9 @@ func (d *derived) latestOf(person statement.Person, end uint64) []uint64 {
 	return slices.Compact(all)
 }
 
-// allSubjectsBefore returns the SSO identities to remember when the events with index < end are dropped. It skips users
-// who are listed in the policy, because the policy has their subjects.
+// allSubjectsBefore returns the SSO identities that used each user name in the events with index < end. The history
+// saves them before those events are deleted. Users who are listed in the policy are skipped, because the policy itself
+// records their SSO identities.
 func (h *History) allSubjectsBefore(end uint64) (map[statement.Person][]Subject, error) {
 	all := map[statement.Person][]Subject{}
 	h.mu.RLock()

@@ -24,7 +24,8 @@ import (
 // in the namespace hook@pim-ssh.
 const SignatureHeader = "PIM-Hook-Signature"
 
-// SignatureKind is the namespace of hooks' signatures, which keeps them apart from all others.
+// SignatureKind is the SSH signature namespace for a hook's answers. It keeps a hook's signature from being valid for
+// any other kind of message.
 const SignatureKind statement.Kind = "hook"
 
 // Limits of a call to a hook.
@@ -49,8 +50,8 @@ type Question struct {
 	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // the claims of the signer's SSO token
 }
 
-// SetHosts sets the hosts that a request by label covers. If there are too many it fails instead of truncating the
-// list, because a hook that checks hosts would unknowingly allow the omitted ones.
+// SetHosts adds the hosts that match the request's labels to the question. If there are too many, it returns an error.
+// Truncating the list would be unsafe, because the hook would then allow access to hosts that it never saw.
 func (q *Question) SetHosts(covered []*fsm.EnrolledHost) error {
 	if len(covered) > maxHookHosts {
 		return broker.Refusef(broker.Denied, "narrow the request with more labels, or name the hosts",
@@ -102,9 +103,11 @@ func NewCaller(random io.Reader) *Caller {
 	}
 }
 
-// Ask calls a role's hook. The verdict is a refusal unless the hook answers this question in time, with a well-formed
-// response signed by its key. The error then has details for the broker's log. If too many hook calls are in progress,
-// the verdict is nil.
+// Ask calls a role's hook and returns its verdict.
+//
+// If the answer is late, malformed, not signed with the hook's key, or meant for another question, the verdict is a
+// refusal. Ask then also returns an error with details for the broker's log. If too many hook calls are in progress, it
+// returns only an error.
 func (h *Caller) Ask(ctx context.Context, hook policy.Hook, about Question) (*broker.HookVerdict, error) {
 	release, err := h.slots.take(fsm.Signer{Person: about.Person, SignIn: about.SignIn}.Holder(), hook.URL)
 	if err != nil {
@@ -132,8 +135,8 @@ func (h *Caller) Ask(ctx context.Context, hook policy.Hook, about Question) (*br
 	}
 }
 
-// answerFault says what is wrong with an answer, without any text from the hook. The text is stored in the audit log as
-// the reason for the refusal, where SIEM rules may match it, so it must not be reworded.
+// answerFault is an error that says what is wrong with a hook's answer. It never quotes the answer. Do not reword these
+// errors: the audit log stores them as the reason for the refusal, and SIEM rules may match them.
 type answerFault string
 
 func (s answerFault) Error() string { return string(s) }
@@ -175,7 +178,8 @@ func (h *Caller) answer(ctx context.Context, hook policy.Hook, about Question) (
 	return decodeHookAnswer(data, about.Evaluation)
 }
 
-// signedBy checks an answer's signature by the key in the policy, before the answer is decoded.
+// signedBy checks that a hook's answer is signed with the given key, which comes from the policy. It runs on the raw
+// bytes, before the answer is decoded.
 func signedBy(key statement.Key, data []byte, signatures []string) error {
 	if len(signatures) != 1 {
 		return answerFault("its answer is not signed")

@@ -32,8 +32,8 @@ func (s *slots) take(person fsm.Holder, url string) (release func(), err error) 
 		"too many hook calls are in progress")
 }
 
-// Used returns the utilisation, from 0 to 1, of the total call limit or of the busiest hook's limit, whichever is
-// higher.
+// Used returns how close the concurrent hook calls are to a limit, from 0 to 1. There is a total limit and a limit per
+// hook, and Used reports the fullest.
 func (h *Caller) Used() float64 {
 	return max(float64(h.slots.byURL.Total())/hooksAtOnce, float64(h.slots.byURL.Busiest())/hooksPerURL)
 }

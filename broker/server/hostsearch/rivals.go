@@ -9,19 +9,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// claim is a name or SSH host key that a pool host must not share with another host. broker/client/hostkeys.go has the
-// rules.
+// claim records that a host uses a name or an SSH host key. Claims are compared to find pool hosts that use the same
+// name or key as another host. The rules for such conflicts are in broker/client/hostkeys.go.
 type claim struct {
 	inPool bool // whether the host that uses this name or key belongs to a pool
 	name   string
 	key    statement.Key
-	// At is the host's IP address. It is set only to compare two pool hosts, which may share a key unless they also
-	// share an address.
+	// at is the host's IP address, and is set only in claims that compare two pool hosts. Two pool hosts may have the
+	// same key. They conflict only if they have the same key and the same address.
 	at netip.Addr
 }
 
-// eachClaim calls do() for each name and SSH host key that a host uses. The first argument is the host's own claim. The
-// second is the claim that another host would have to make to conflict with it.
+// eachClaim calls do(own, rival) for each name and SSH host key that a host uses. The "own" claim describes this host's
+// use. Another host conflicts with this host if one of its own claims equals "rival".
 func eachClaim(host *fsm.EnrolledHost, do func(own, rival claim)) {
 	inPool := host.Pool != ""
 	for _, key := range host.HostKeys {
@@ -51,8 +51,9 @@ const maxRivalRounds = 4
 // rivalsOf returns the other hosts whose name or SSH host key conflicts with one of the given hosts. It also returns
 // the hosts that conflict with those, and so on.
 func (f Fleet) rivalsOf(hosts []*fsm.EnrolledHost) (rivals []*fsm.EnrolledHost) {
-	// Conflicts matter only for pool hosts, and for hosts that changed their SSH host keys after enrolling. The name
-	// and keys with which an operator enrolled a host always win over a pool host's.
+	// Skip the search unless one of the hosts could lose a conflict. Only pool hosts can, and hosts that changed their
+	// SSH host keys after enrolling. A name or key that an operator enrolled always takes precedence over a pool
+	// host's.
 	if len(f.doc.Pools) == 0 || !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool { return h.Pool != "" || h.Rekeyed != nil }) {
 		return nil
 	}

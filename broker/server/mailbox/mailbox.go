@@ -1,7 +1,8 @@
 // Package mailbox stores the mailboxes through which a new host or user receives an invitation and replies to it.
 //
-// A mailbox is one small file on one broker, outside Raft and backups. The broker never has its keys (see
-// broker/invite), and nothing in it decides access. If a mailbox is lost, someone creates a new join code.
+// A mailbox is one small file on one broker, and is neither replicated nor backed up. Its content is encrypted with
+// keys that the broker never has (see broker/invite). No access decision depends on a mailbox. If one is lost, someone
+// just creates a new join code.
 package mailbox
 
 import (

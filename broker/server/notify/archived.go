@@ -26,9 +26,11 @@ func (n *Notifier) Needs(size uint64) error {
 	return nil
 }
 
-// skipArchived skips events that were archived before this destination received them, and records them as lost. That
-// happens if a new SIEM export starts from the beginning of the log. It also happens if the other brokers did not wait
-// for the destination, because it was missing from their broker.yaml.
+// skipArchived skips events that were archived before this destination received them, and records them as lost.
+//
+// Brokers normally keep events until every destination has them. But a new SIEM export may start from the beginning of
+// the log. Or the other brokers may not have waited for this destination, because it was missing from their
+// broker.yaml.
 func (q *queue) skipArchived() {
 	first := q.History.First()
 	if q.read.Events >= first {

@@ -23,8 +23,9 @@ type call struct {
 	err   error
 }
 
-// call starts sending, and waits up to q.patience for the result. A responsive receiver therefore gets one call at a
-// time, while a call that hangs does not block the others.
+// call sends a batch in a new goroutine, and waits up to q.patience for the result. If the receiver answers promptly,
+// batches are thus sent one at a time. If the send hangs, it continues in the background, and does not hold up other
+// batches.
 func (q *queue) call(ctx context.Context, c *call) {
 	q.calls = append(q.calls, c)
 	c.done = make(chan struct{})

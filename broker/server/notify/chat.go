@@ -59,10 +59,10 @@ var protocols = map[string]protocol{
 	"generic+": {"", 16_000, openGeneric},
 }
 
-// channel posts messages to the rooms that one URL specifies.
+// channel holds the functions for posting to one chat destination. A destination's URL can name several chat rooms.
 type channel struct {
 	markup markup
-	rooms  func(context.Context) ([]string, error) // nil if there is a single, unnamed room
+	rooms  func(context.Context) ([]string, error) // lists the rooms to post to; nil if the URL has just one target
 	post   func(ctx context.Context, room string, p post) error
 }
 
@@ -221,7 +221,8 @@ func (c *chat) sendToRoom(ctx context.Context, ch channel, room string, batch []
 func (c *chat) mark(room string, batch []message, went bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.went) > maxWaiting { // otherwise the entries of abandoned messages would accumulate
+	// Reset the map if it gets too large. Its entries are never removed for messages that the queue gave up on.
+	if len(c.went) > maxWaiting {
 		clear(c.went)
 	}
 	for _, m := range batch {

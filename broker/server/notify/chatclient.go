@@ -80,9 +80,12 @@ func (c *caller) postJSON(ctx context.Context, address string, header http.Heade
 	return readReply(a), err
 }
 
-// verdict returns nil only if the service confirmed the message, because a proxy or a login page also answers with
-// status 200. The last arguments are the statuses that mean a permanent rejection. They must not include authentication
-// failures, so that messages stay queued until the key is fixed.
+// verdict turns a chat service's response into an error, or into nil if the message was delivered. Status 200 is not
+// enough for success, because a proxy or a login page also returns it. The "confirmed" argument must say that the
+// response really acknowledges the message.
+//
+// The "never" argument lists the HTTP statuses after which the message is not retried. Do not include authentication
+// failures there: those messages should stay queued until the credentials are fixed.
 func (c *caller) verdict(r reply, err error, confirmed bool, never ...int) error {
 	switch {
 	case err != nil:

@@ -51,8 +51,9 @@ func (a Address) checkWithoutSecrets() error {
 	return err
 }
 
-// checkWithoutSecrets checks that the settings suit the URL. If the URL is hidden in a credential, they must suit
-// either syslog or HTTPS.
+// checkWithoutSecrets validates a SIEM export's settings without reading systemd credentials. The valid settings depend
+// on the URL's scheme. If the URL itself is in a credential, the settings pass if they are valid for either syslog or
+// HTTPS.
 func (f Feed) checkWithoutSecrets() error {
 	switch {
 	case f.URL != "":

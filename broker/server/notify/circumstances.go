@@ -17,11 +17,11 @@ type circumstances struct {
 	approvedBy       []statement.Person
 	denial           string        // the reason that the approver gave for denying
 	standIns         []policy.Name // the fallback approvers who may now decide
-	passkey          string        // the signing passkey; set if the notification should mention its use
+	passkey          string        // the passkey that signed the event's message, if the notification should mention it
 }
 
-// withCircumstances fills in a message's circumstances from the audit log. It ignores read errors, because an
-// unreadable log stops the broker.
+// withCircumstances adds details from the request's other events to a message, such as who approved it. It ignores read
+// errors, because the broker shuts down anyway if it cannot read its audit log.
 func (q *queue) withCircumstances(m message) message {
 	if m.Kind == summary.KindAlert || m.ByHost() {
 		return m

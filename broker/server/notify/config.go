@@ -36,7 +36,9 @@ type Address struct {
 	Digest   string   `yaml:"digest"`
 	Quiet    string   `yaml:"quiet"`
 	GiveUp   string   `yaml:"give_up"`
-	Issuer   string   `yaml:"issuer"` // if set, {person} refers to this identity provider's users
+	// Issuer names an identity provider. If it is set, the {person} placeholder in the URL stands for that provider's
+	// SSO users, instead of the users listed in the policy.
+	Issuer string `yaml:"issuer"`
 
 	Mentions map[string]string `yaml:"mentions"` // each user's ID at the chat service
 }
@@ -87,9 +89,11 @@ func (e Endpoint) url(dir credentials) (string, error) {
 	return cmp.Or(e.URL, secret), err
 }
 
-// checksum returns a short hash of a destination's URL and filter, so that brokers can compare their settings. The hash
-// must not reveal secrets. The URL's password is left out, because the hash could help to guess it. A token elsewhere
-// in the URL is safe, because the hash has only 16 bits.
+// checksum returns a short hash of a destination's URL and filter, so that brokers can compare their settings.
+//
+// The hash must not reveal secrets. It leaves out the URL's password, because an attacker could test guessed passwords
+// against the hash. Tokens elsewhere in the URL are included, because a 16-bit hash is far too short to identify a
+// token.
 func (e Endpoint) checksum(dir credentials, f filter) string {
 	address, _ := e.url(dir)        // cannot fail: the route was built from this URL
 	parsed, _ := url.Parse(address) // on error the URL is nil, which URL.Redacted accepts

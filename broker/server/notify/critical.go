@@ -54,8 +54,9 @@ func (q *queue) fillCritical(since statement.Time) {
 	doc := q.document()
 	deployment := q.deployment()
 	for _, a := range found {
-		// Move the read position back to just before this alert. forEachMailbox saves the position if it drops a
-		// message, and the saved position must not skip alerts that are not queued yet.
+		// Temporarily move the read position back to just before this alert. If forEachMailbox drops a message, it
+		// saves the position as our delivery progress. A later position would wrongly mark the alerts that this loop
+		// has not queued yet as handled.
 		q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N - 1}
 		for _, m := range q.forEachMailbox(q.messages(doc, q.newMessage(a.Summary(), q.criticalRead, deployment))) {
 			q.critical = append(q.critical, &critical{message: m})

@@ -67,8 +67,9 @@ func (c *cursors) load(path string, names []string, now statement.Time) error {
 // "not set".
 const beginningOfLog statement.Time = 1
 
-// startAtBeginning makes a destination start with the first event of the audit log, unless it already has a saved
-// position. If another broker has a position for the destination, cursors.merge still adopts that.
+// startAtBeginning makes a new destination receive the audit log from its first event. It does nothing if this broker
+// has saved progress for the destination. If only another broker has, cursors.merge later skips ahead to that broker's
+// position.
 func (c *cursors) startAtBeginning(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 const kindFallback broker.EventKind = "FallbackDue"
 
 type fallbacks struct {
-	told    statement.Time               // told is the time up to which notifications to fallback approvers have been sent or queued.
+	told    statement.Time               // fallback notifications that were due before this time have been sent or queued
 	checked statement.Time               // when fillFallbacks last ran
 	pending map[broker.RequestID]message // the requests that were pending when fillFallbacks last ran
 }
@@ -42,8 +42,9 @@ func (q *queue) fillFallbacks() {
 	var due []message
 	for _, filed := range q.pendingWithFallback(doc) {
 		for _, fallback := range doc.Roles[filed.Role].Fallback {
-			// Notify if the fallback's delay has newly run out and the request has not expired. Skip a delay that was
-			// already over when the request was filed, because those approvers got the original notification.
+			// The fallback approvers may decide from the time "at" on. Notify them if that time has passed, they have
+			// not been notified yet, and the request has not expired. If that time had already passed when the request
+			// was filed, skip them, because they got the original notification.
 			if at := filed.created.Add(fallback.After); at > filed.At && at >= f.told && at < now && now < filed.expires {
 				due = append(due, q.fallbackMessages(doc, filed, fallback)...)
 			}
@@ -81,8 +82,9 @@ func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]m
 	return pending
 }
 
-// fallbackMessages returns notifications for the fallback approvers whose waiting time for a request has just ended. It
-// skips those who have already decided, and those who could already give any of the required approvals.
+// fallbackMessages returns notifications that tell fallback approvers that a request has now waited long enough for
+// them to decide it. It skips users who have already decided. It also skips users for whom nothing changes, because
+// they could already approve for every part of the quorum.
 func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback policy.Fallback) []message {
 	decisions, _ := history.EventsIn[*event.DecisionFiled](q.History, filed.Request)
 	var standIns []policy.Name
@@ -134,7 +136,8 @@ func (q *queue) dropDecided() {
 	}
 }
 
-// reminded returns the time before which all fallback notifications have been sent.
+// reminded returns how far the notifications to fallback approvers have progressed: all that were due before the
+// returned time have been sent.
 func (q *queue) reminded() statement.Time {
 	for i := range q.waiting {
 		if q.waiting[i].Kind == kindFallback {

@@ -45,7 +45,7 @@ type filter struct {
 	roles     []string // if empty, events are not filtered by role
 	mentions  map[statement.Person]string
 	perPerson bool
-	issuer    string // with perPerson, notify this identity provider's users instead of those listed in the policy
+	issuer    string // if set, per-user messages go to this identity provider's users, not to those listed in the policy
 }
 
 func newFilter(a Address) (f filter, err error) {
@@ -180,9 +180,10 @@ func approversOf(doc *policy.Document, m message) (listed []statement.Person, in
 		len(policy.DirectoryGroups(role.ApproverNames())) > 0
 }
 
-// mayDecide filters a list of approvers down to those who should get the message m. A fallback approver is kept only if
-// their waiting time was over at the time of m. If m announces that fallback approvers may now decide, only those
-// approvers are kept.
+// mayDecide returns the approvers who should get the message m: those who could approve or deny the request at the time
+// of m. That excludes fallback approvers until the request has waited long enough.
+//
+// The message that announces the end of that wait goes only to the fallback approvers whom it names.
 func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []statement.Person {
 	return slices.DeleteFunc(approvers, func(p statement.Person) bool {
 		if m.Kind == kindFallback {

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// roomForPart is how many bytes to reserve for numbering the parts of a split row. The number is added to the ID
-	// and What fields, which the OCSF format writes more than once.
+	// roomForPart is how many bytes of each line to reserve for a part number, in case a long row must be split into
+	// several lines. The number appears several times: it is added to both row.ID and row.What, and the OCSF format
+	// repeats those fields.
 	roomForPart = 64
 	leastText   = 64 // text is never truncated below this many bytes
 )
@@ -59,8 +60,8 @@ func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) 
 	return lines, nil
 }
 
-// shortened truncates each text field of a row to the given number of bytes. Labels that are too long are removed
-// completely. Keeping only some would be misleading, because fewer labels match more hosts.
+// shortened truncates each text field of a row to the given number of bytes. If the labels together exceed that limit,
+// it removes all of them. A partial list would be misleading, because fewer labels would seem to select more hosts.
 func shortened(row summary.Event, limit int) summary.Event {
 	for _, field := range []*string{&row.What, &row.Why, &row.Ticket, &row.Command} {
 		*field = text.Shorten(*field, limit)
@@ -71,7 +72,8 @@ func shortened(row summary.Event, limit int) summary.Event {
 	return row
 }
 
-// spread halves the hosts of a row until each part fits, or has one host.
+// spread splits a row that names too many hosts into several copies, each with some of the hosts. It keeps halving the
+// list of hosts until each copy fits or has only one host.
 func spread(row summary.Event, fits func(summary.Event) bool) []summary.Event {
 	if len(row.Hosts) < 2 || fits(row) {
 		return []summary.Event{row}

@@ -65,7 +65,8 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 			}
 		}
 		a, err := c.call(ctx, cmp.Or(o["method"], http.MethodPost), hook.String(), header, body)
-		// Do not retry after 302 or 303: the receiver may already have the message, and would get duplicates.
+		// Treat the redirects 302 and 303 as permanent failures. The receiver may have processed the message before it
+		// redirected, so each retry could create a duplicate.
 		return c.verdict(reply{answer: a}, err, true, http.StatusFound, http.StatusSeeOther, http.StatusRequestEntityTooLarge)
 	}}, nil
 }

@@ -46,7 +46,8 @@ func newHTTPSender(config *tls.Config, authorization string, secrets []string) h
 	return s
 }
 
-// checkRedirect follows a redirect only if it stays on the same server and keeps the method, and so the body.
+// checkRedirect allows a redirect only to the same server, and only if the HTTP method stays the same. A redirect that
+// turns a POST into a GET would drop the request's body.
 func checkRedirect(next *http.Request, via []*http.Request) error {
 	last := via[len(via)-1]
 	if len(via) > maxRedirects || next.Method != last.Method || !isSameServer(last.URL, next.URL) {

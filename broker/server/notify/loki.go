@@ -27,8 +27,9 @@ func newLoki(f Feed, client *poster) sender {
 	return loki{client, formats[f.Format]}
 }
 
-// Loki rejects an entry that is more than an hour older than the newest entry in its stream. These two limits add up to
-// less than an hour. If a batch has to be sent again, its oldest row is therefore still accepted.
+// These limits keep the timestamps of one batch less than an hour apart (30 + 20 minutes). Loki rejects an entry that
+// is more than an hour older than the newest entry in its stream. Without the limits, it could reject the oldest rows
+// of a batch that has to be sent again.
 const (
 	lokiLate statement.Seconds = 30 * 60 // how far a row may be backdated; see stamp
 	lokiSpan statement.Seconds = 20 * 60 // maximum time between a batch's first row and any other
@@ -44,12 +45,13 @@ func (l loki) send(ctx context.Context, batch []message) (int, error) {
 	}
 
 	sent, a, err := l.push(ctx, batch, "", func(m message) time.Time {
-		return stamp(m.Event, lokiLate).Std().Add(time.Duration(m.Index % 1e9)) // keeps the order within a second
+		// Add the event's index as nanoseconds, so that Loki keeps events from the same second in order.
+		return stamp(m.Event, lokiLate).Std().Add(time.Duration(m.Index % 1e9))
 	})
 	if err == nil && a.status == http.StatusBadRequest && lokiAboutTime.Match(a.body) {
-		// Loki rejected the timestamps, so send the rows again with the current time. Use a separate Loki stream,
-		// labelled "late". In the usual stream, such a recent entry would make Loki reject all our queued rows as too
-		// old.
+		// Loki rejected the timestamps, so send the rows again with the current time. Put them in a separate Loki
+		// stream, labelled "late". Loki rejects entries that are much older than the newest in their stream, so a
+		// current timestamp in the usual stream would make it reject the rest of our backlog.
 		sent, a, err = l.push(ctx, batch[:sent], `,"late":"true"`, func(message) time.Time { return time.Now() })
 	}
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// shortestMailLine is the line length, in bytes, at which we stop truncating a mail that exceeds the server's size
-// limit.
+// shortestMailLine limits how far a mail is shortened. If the server says that a mail is too large, we retry with ever
+// shorter lines, until they have at most this many bytes.
 const shortestMailLine = 100
 
 // mailer sends mail through one SMTP server. The queue tracks each mailbox separately, so a full or unknown mailbox
@@ -24,7 +24,7 @@ type mailer struct {
 	address    string // the URL, which may contain personMark
 	recipients int
 	tls        *tls.Config
-	requireTLS bool         // set if a certificate is configured, which would be pointless without TLS
+	requireTLS bool         // refuse plain text; set if a certificate is configured, as that is useless without TLS
 	tokens     *tokenSource // nil unless the URL has tokenurl
 }
 
@@ -120,14 +120,16 @@ func sendMail(client *smtpClient, batch []message) (int, error) {
 			batch = batch[:len(batch)/2]
 		case most > shortestMailLine && reply.tooLarge():
 			most /= 3
-		case sentNotice, isDigest: // the queue does not drop a rejected digest, but sends each message alone
+		// Give up on this mail. If it was a digest, nothing is lost yet, because the queue then retries each of its
+		// messages separately.
+		case sentNotice, isDigest:
 			return 0, rejectedMail{reply}
 		default:
 			if client.send(noticeFor(l, batch[0].ID)) != nil {
 				return 0, err
 			}
-			// The server accepted the placeholder. Try the real mail once more, in case the refusal came from a server
-			// problem that has just been fixed.
+			// The server accepted the harmless notice, which suggests that it objects to the real mail's content. But
+			// the server may also have just recovered from a problem, so try the real mail once more.
 			sentNotice = true
 		}
 	}
@@ -136,8 +138,8 @@ func sendMail(client *smtpClient, batch []message) (int, error) {
 // rejectedMail is an SMTP error reply that is known to be caused by the mail's recipient or content.
 type rejectedMail struct{ *smtpReply }
 
-// noticeFor returns a placeholder for a refused mail, with no text from users or hosts. If the server refuses the
-// placeholder too, the content was not the cause.
+// noticeFor returns a short mail that only says that a notification was refused. It has no text from users or hosts, so
+// it also serves as a test. If the server refuses this notice too, the original mail's content was not the problem.
 func noticeFor(refused letter, id string) letter {
 	refused.subject = "pim-ssh: the mail server refused notification " + id
 	refused.body = "Check pim-ssh inbox and pim-ssh alerts. An operator can see the reason with pim-ssh alerts notify status."

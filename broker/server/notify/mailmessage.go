@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// The lengths of lines in RFC 5322.
+// Line lengths for mail, following RFC 5322: the width at which headers are wrapped, and the hard limit for any line.
 const (
 	foldAt          = 76
 	longestMailLine = 998
@@ -87,7 +87,8 @@ func (l letter) id() string {
 	return fmt.Sprintf("<%x@%s>", sum[:16], domain)
 }
 
-// fold breaks a header before spaces, but not before the first word of its value.
+// fold wraps a long mail header into several lines, by inserting line breaks before spaces. The first word of the value
+// always stays on the same line as the header's name.
 func fold(header string) string {
 	var b strings.Builder
 	width := 0

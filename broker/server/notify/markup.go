@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// Some chat services interpret tags, links and mentions even inside code spans, so these are neutralised too.
+// These variables help to make untrusted text harmless in chat messages, by replacing special characters with
+// look-alikes. Putting the text in backticks is not enough, because some chat services interpret tags, links and
+// @-mentions even there.
 var (
 	inert   = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "＠", "](", "] (")
 	mention = regexp.MustCompile(`@(\pL)`)
@@ -15,8 +17,8 @@ var (
 // noMention neutralises @-mentions. Even our own text needs this, because an SSO user's name could be x@channel@corp.
 func noMention(s string) string { return mention.ReplaceAllString(s, "＠$1") }
 
-// markdown is the markup for chat services that support code spans. The space stops a trailing backslash from escaping
-// the closing backtick.
+// markdown is the markup for chat services that support Markdown. It puts untrusted text in backticks. A space is added
+// before the closing backtick, so that a backslash at the end of the text cannot escape it.
 var markdown = markup{noMention, func(s string) string { return "`" + inert.Replace(s) + " `" }, same}
 
 // tagged is the markup for chat services that accept HTML.

@@ -105,8 +105,9 @@ func (m matrix) joinedRooms(ctx context.Context) ([]string, error) {
 	return r.Rooms, nil
 }
 
-// roomVerdict is like verdict, but treats a failure as permanent only if the homeserver itself rejects the message or
-// the room.
+// roomVerdict turns the Matrix server's response into an error, like caller.verdict. A failure is permanent only if a
+// Matrix error code says that the room is forbidden or unknown, or the message too large. All other failures are
+// retried.
 func (m matrix) roomVerdict(r reply, err error, confirmed bool) error {
 	for _, code := range []string{`"M_FORBIDDEN"`, `"M_NOT_FOUND"`, `"M_TOO_LARGE"`} {
 		if r.status/100 == 4 && bytes.Contains(r.body, []byte(code)) {

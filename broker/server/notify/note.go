@@ -50,13 +50,13 @@ const (
 
 func printable(s string, most int) string { return text.Shorten(text.Printable(s), most) }
 
-// entryInCommand matches a suggested command with a break-glass session ID, such as "pim-ssh show e-7@db1", in which
-// noMention has replaced the @ with a look-alike. It is used to put the real @ back, so that the command works when
-// pasted. That @ cannot mention anyone.
+// entryInCommand is used to restore the @ in a suggested command such as "pim-ssh show e-7@db1". Our escaping
+// (noMention) replaces that @ with a look-alike, so the command would fail when pasted. Restoring it is safe, because
+// an @ inside a break-glass session ID cannot mention anyone.
 var entryInCommand = regexp.MustCompile(`^(pim-ssh \w+ e-\d+)＠`)
 
-// write returns the title and body for one note, or for a digest of several. It truncates each line to the given number
-// of bytes before escaping it.
+// write formats one notification, or a digest of several, as a title and a body. The "most" argument is the maximum
+// length of each line in bytes, before escaping.
 func (k markup) write(notes []note, most int) (title, body string) {
 	title = notes[0].preview
 	quoted := most

@@ -53,8 +53,10 @@ type Notifier struct {
 // roughly the last interval are sent again.
 const copyEvery = 500 * time.Millisecond
 
-// New prepares the destinations. A misconfigured destination is logged and reported by Deliveries, and its messages are
-// kept. It is not a fatal error, because a broker that refused to start would lock users out.
+// New returns a Notifier for the configured destinations.
+//
+// A misconfigured destination does not make New fail, because a broker that refused to start would lock users out. The
+// problem is logged and shown by Notifier.Deliveries, and the destination's messages are kept until it is fixed.
 func New(c Config) *Notifier {
 	n := &Notifier{Config: c, routes: map[string]route{}, invalid: map[string]error{}}
 	var names []string

@@ -65,7 +65,8 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 		}
 
 		r, err := c.postJSON(ctx, address, nil, e)
-		// A wrong key gets status 400, as a bad event does, but must be retried.
+		// PagerDuty returns status 400 both for an invalid event and for a wrong routing key. An invalid event is
+		// dropped, but with a wrong key we must keep retrying.
 		if strings.HasPrefix(string(r.body), "Invalid routing key") {
 			return c.verdict(r, err, false)
 		}

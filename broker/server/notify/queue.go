@@ -28,7 +28,7 @@ const (
 	sendTimeout  = 30 * time.Second
 	maxWaiting   = 10_000 // messages in memory per destination; the rest stay in the audit log
 	maxError     = 400    // bytes
-	maxGivenUp   = 200    // dropped messages listed in the status; the journal has all of them
+	maxGivenUp   = 200    // how many dropped messages the delivery status lists; the system journal has all
 )
 
 // queue delivers messages to one destination while this broker remains the leader. Only the goroutine that calls run()
@@ -49,17 +49,18 @@ type queue struct {
 	criticalRead history.Position
 	critical     []*critical
 	calls        []*call   // calls whose results have not been processed yet
-	inherited    api.Ahead // which messages after the saved cursor the previous leader has already sent
+	inherited    api.Ahead // messages that the previous leader sent out of order, which we must not send again
 	fallbacks    fallbacks
 }
 
 type retry struct {
 	failures int // consecutive failures
 	at       time.Time
-	asked    time.Time // end of the receiver's Retry-After, which also applies to critical alerts
+	asked    time.Time // when the receiver's Retry-After period ends; even critical alerts wait until then
 }
 
-// isFeed reports whether the destination is a SIEM export, which gets every event and alert in order, and nothing else.
+// isFeed reports whether the destination is a SIEM export. Only those never give up on a message. They get every event
+// and alert in order, and no other notifications.
 func (r route) isFeed() bool { return r.giveUp == 0 }
 
 func (q *queue) run(ctx context.Context) {
@@ -142,13 +143,15 @@ func (q *queue) resume() {
 	q.fallbacks.told = max(d.Reminded, d.Since)
 }
 
-// wasSent reports whether an earlier leader already sent m, which must not be a critical alert.
+// wasSent reports whether an earlier leader has already sent m. Do not call it for critical alerts, whose progress is
+// tracked separately.
 func (q *queue) wasSent(m message) bool {
 	held, isHeld := q.inherited.Held[string(m.recipient())]
 	return m.before.Compare(history.Position(q.inherited.Read)) < 0 && (!isHeld || m.before.Compare(history.Position(held)) < 0)
 }
 
-// fill queues messages for new events and alerts, and for fallback approvers who have become due.
+// fill queues messages for new events and alerts. It also queues a message to the fallback approvers of each request
+// that has now waited long enough for them to decide.
 func (q *queue) fill() {
 	q.skipArchived()
 	since := q.cursors.copy()[q.name].Since
@@ -162,7 +165,7 @@ func (q *queue) fill() {
 		rowsAfter = q.History.Rows
 	}
 	for len(q.waiting) < maxWaiting {
-		rows, _ := rowsAfter(q.read) // an unreadable log stops the broker anyway
+		rows, _ := rowsAfter(q.read) // ignore errors: the broker shuts down anyway if it cannot read its audit log
 		if len(rows) == 0 {
 			q.fillFallbacks()
 			return
@@ -183,7 +186,9 @@ func (q *queue) fill() {
 				all := q.forEachMailbox(q.messages(doc, q.withCircumstances(m)))
 				q.add(row.Event, slices.DeleteFunc(all, q.wasSent), counts)
 			case q.wants(m, false):
-				q.released = len(q.waiting) // release held messages, which give the critical alert its context
+				// This is a critical alert. Also send the messages that are being held for a digest or for quiet hours,
+				// because they help the reader to understand the alert.
+				q.released = len(q.waiting)
 			}
 			q.read = row.End
 		}
@@ -206,7 +211,7 @@ func (q *queue) document() (doc *policy.Document) {
 
 // deployment returns the start of the deployment's id, which is the hash of its first policy.
 func (q *queue) deployment() string {
-	first, _ := q.History.Event(0) // an unreadable log stops the broker anyway
+	first, _ := q.History.Event(0) // ignore errors: the broker shuts down anyway if it cannot read its audit log
 	proof, _ := event.ProofOf(first)
 	return proof.Hash().String()[:12]
 }
@@ -235,9 +240,10 @@ func (q *queue) moveCursor(d *api.Delivery) {
 	d.Reports = at.Reports
 }
 
-// ahead describes which messages after the saved cursor have already been sent, so that the next leader can skip them.
-// The cursor stays at the oldest unsent message. Without this, one failing recipient would cause duplicates for all the
-// others after a change of leader.
+// ahead describes the messages that were sent out of order, so that the next leader does not send them again.
+//
+// The saved position in the audit log cannot move past the oldest unsent message, so one failing recipient holds it
+// back. A new leader that knew only that position would send duplicates to all the other recipients.
 func (q *queue) ahead() *api.Ahead {
 	read := later(q.read, history.Position(q.inherited.Read))
 	a := &api.Ahead{Critical: api.Position(q.criticalRead), Read: api.Position(read), Held: map[string]api.Position{},
@@ -245,7 +251,9 @@ func (q *queue) ahead() *api.Ahead {
 	if len(q.critical) > 0 {
 		a.Critical = api.Position(q.critical[0].before)
 	}
-	if q.read != read { // some of the previous leader's unsent messages have not been read yet
+	// If we have not yet read as far as the previous leader did, some of its unsent messages may not be in our queue.
+	// Keep its record of them.
+	if q.read != read {
 		maps.Copy(a.Held, q.inherited.Held)
 	}
 	for i := len(q.waiting) - 1; i >= 0; i-- {

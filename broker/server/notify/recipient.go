@@ -17,7 +17,8 @@ func (m *message) recipient() recipient {
 	return recipient(string(m.to) + "#" + strconv.Itoa(m.mailbox))
 }
 
-// mailboxes returns how many copies of a message the sender sends.
+// mailboxes returns the number of addresses in a mail destination's URL, each of which gets its own copy of a message.
+// It returns 1 for other kinds of destination.
 func (r route) mailboxes() int {
 	if many, is := r.sender.(interface{ mailboxes() int }); is {
 		return many.mailboxes()
@@ -25,8 +26,9 @@ func (r route) mailboxes() int {
 	return 1
 }
 
-// recipients describes how the destination's messages are divided among recipients. Do not reword the result: it is
-// saved in deliveries.json, and compared with what other brokers and earlier releases wrote.
+// recipients summarises the settings that determine who the destination's recipients are. Saved progress for individual
+// recipients is used only if this text is unchanged. Do not reword it: it is stored in deliveries.json, and compared
+// with what other brokers and earlier releases wrote.
 func (r route) recipients() string {
 	return fmt.Sprintf("per_person=%t issuer=%s mailboxes=%d", r.perPerson, r.issuer, r.mailboxes())
 }

@@ -35,9 +35,9 @@ func (q *queue) passRejected(ctx context.Context, batch []message) {
 	}
 }
 
-// lastTries is how many more times a rejected row is sent before it is dropped. By then the SIEM has accepted a
-// placeholder row, but that does not prove that the row is bad. The SIEM may just have been fixed, or may have several
-// servers of which only some work.
+// lastTries is how many times a rejected row is retried before it is dropped. These tries come after the SIEM has
+// accepted a harmless test row, which suggests that the rejected row is at fault. But the SIEM may just have been
+// repaired in between, or may have several servers of which only some work.
 const lastTries = 3
 
 func (q *queue) sendAgain(ctx context.Context, row []message) (err error) {

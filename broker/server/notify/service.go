@@ -79,7 +79,8 @@ func (s *service) send(ctx context.Context, batch []message) (int, error) {
 	}
 }
 
-// quotedURL matches URLs in error messages. The library builds them from the secrets, in forms that masking would miss.
+// quotedURL matches URLs in the shoutrrr library's error messages, so that they can be removed. The library puts our
+// secrets into those URLs, in altered forms that our usual masking would not recognise.
 var quotedURL = regexp.MustCompile(`[a-z+]+://[^\s"]+`)
 
 // call runs fn with the library's client for one recipient, and masks secrets in the error.

@@ -13,7 +13,8 @@ const maxWaitingOfOne = maxWaiting / 4
 
 var errShareUsed = errors.New("too many messages about this user or host are queued; pim-ssh audit list shows the events")
 
-// subjectOf returns the user or host whose limit a row counts against, or "" if the row is exempt.
+// subjectOf returns the user or host that an event is about, for applying the maxWaitingOfOne limit. It returns "" for
+// alerts and test notifications, which are not limited.
 func subjectOf(row summary.Event) string {
 	if row.Kind == summary.KindAlert || row.Kind == kindTest {
 		return ""
@@ -30,7 +31,8 @@ func (q *queue) countWaiting() map[string]int {
 	return counts
 }
 
-// add queues the messages for one row and updates counts, or drops them if maxWaitingOfOne has been reached.
+// add queues the messages for one event. It drops them instead if too many messages about the same user or host are
+// already queued (maxWaitingOfOne). The counts map holds those numbers, and add updates it.
 func (q *queue) add(row summary.Event, messages []message, counts map[string]int) {
 	subject := subjectOf(row)
 	if !q.isFeed() && subject != "" && len(messages) > 0 && counts[subject] >= maxWaitingOfOne {

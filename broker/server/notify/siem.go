@@ -18,7 +18,7 @@ import (
 type Feed struct {
 	Endpoint `yaml:",inline"`
 	Receiver string `yaml:"receiver"` // the SIEM product; "" means JSON lines or syslog
-	Format   string `yaml:"format"`   // row format inside the receiver's envelope: jsonl or ocsf
+	Format   string `yaml:"format"`   // how each event is encoded, whichever SIEM product is used: jsonl or ocsf
 	Tenant   string `yaml:"tenant"`   // Loki only
 	MaxLine  int    `yaml:"max_line"` // syslog only, in bytes
 	Start    string `yaml:"start"`    // where a new export starts: "now" (the default) or "beginning"
@@ -116,7 +116,8 @@ func encodeSome(batch []message, encode func(message) ([]byte, error)) (entries 
 	return entries, nil
 }
 
-// longestLate is how far a row's timestamp at a SIEM may precede the time at which the brokers logged it.
+// longestLate limits how far an event may be backdated in a SIEM. If an event claims to have happened more than this
+// long before the brokers logged it, the time of logging is used instead (see stamp).
 const longestLate = 30 * statement.Day
 
 // stamp returns a row's timestamp for a SIEM. That is normally when the event happened. But hosts report that time
@@ -129,7 +130,8 @@ func stamp(row summary.Event, late statement.Seconds) statement.Time {
 	return row.At
 }
 
-// host returns a row's host name for a SIEM: the reporting host, or "pim-ssh" for other events.
+// host returns the value for a SIEM's "host" field. For a host's report, that is the host's name. For any other event,
+// it is "pim-ssh".
 func (m message) host() string {
 	if m.Kind == "HostReported" {
 		return string(m.Hosts[0])

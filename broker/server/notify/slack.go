@@ -27,7 +27,8 @@ type slackMessage struct {
 	poseAs      `json:",inline"`
 }
 
-// poseAs holds the webhook defaults that Slack and Mattermost let a message override.
+// poseAs holds the channel, sender name and icon for a Slack or Mattermost message. Any that is set overrides the
+// webhook's default.
 type poseAs struct {
 	Channel   string `json:"channel,omitempty"`
 	Username  string `json:"username,omitempty"`

@@ -191,7 +191,7 @@ func (s *smtpSession) send(l letter) error {
 
 // smtpClient sends several mails over one session. It reconnects if the server hangs up, as some do after a refusal.
 type smtpClient struct {
-	dial    func() (net.Conn, error) // the provider of this function must close the connections
+	dial    func() (net.Conn, error) // whoever creates the smtpClient must close the connections that this returns
 	url     mailURL
 	tls     *tls.Config
 	session *smtpSession // nil before the first mail
@@ -263,7 +263,8 @@ func (r *smtpReply) mayRefuseContent() bool {
 	return r.step == stepContent && r.code/100 == 5 && !r.overQuota()
 }
 
-// unknownUser matches the whole reply of a server that sends no enhanced status, such as Exim.
+// unknownUser matches SMTP error texts that say that the recipient does not exist. It is needed for servers such as
+// Exim, which send no enhanced status code like 5.1.1.
 var unknownUser = regexp.MustCompile(`(?i)^(unknown user|user unknown|no such (user|mailbox)( here)?)\.?$`)
 
 // refusesMailbox reports that the recipient is unknown, malformed or has moved. The code 550 alone does not say so:

@@ -76,8 +76,8 @@ func (s *syslog) send(ctx context.Context, batch []message) (int, error) {
 func (s *syslog) frames(m message) ([]byte, error) {
 	lines, err := fit(m.Event, s.maxLine, s.line)
 	if err != nil {
-		// If the row fits the default limit, the max_line setting is at fault. Return a retryable error, so that the
-		// row stays queued until the setting is fixed.
+		// A row that is too long is normally dropped. But if it would fit the default line length, the max_line setting
+		// is too low. Return a retryable error in that case, so that the row stays queued until the setting is fixed.
 		if _, err := fit(m.Event, usualMaxLine, s.line); err == nil {
 			return nil, fmt.Errorf("row %s does not fit into %d bytes: increase max_line", m.ID, s.maxLine)
 		}
@@ -118,8 +118,9 @@ func (s *syslog) write(ctx context.Context, frames []byte) error {
 	if err := conn.CloseWrite(); err != nil {
 		return err
 	}
-	// Close our side of the TCP connection too. TLS 1.3 lets a receiver stay open after our close_notify, and servers
-	// built on Netty do not close until they see the end of the TCP stream.
+	// The call above ended only our side of the TLS session, so now end our side of the TCP connection too. We need the
+	// receiver to close its side, but TLS 1.3 does not require that. Servers built on Netty close only when they see
+	// the end of the TCP stream.
 	_ = conn.NetConn().(*net.TCPConn).CloseWrite() // fails after a reset, which the reads below detect
 	if _, err := io.Copy(io.Discard, conn); err != nil {
 		return fmt.Errorf("the receiver did not confirm the batch by closing the connection: %w", cmp.Or(ctx.Err(), err))

@@ -25,8 +25,8 @@ type teamsAttachment struct {
 	Content     teamsCard `json:"content"`
 }
 
-// teamsCard is an Adaptive Card. Teams does not document which field it uses for the preview, so we put the title in
-// every candidate.
+// teamsCard is a Teams message in Microsoft's Adaptive Card format. Teams does not document which field it shows in a
+// notification's preview, so we put the title in every field that it might use.
 type teamsCard struct {
 	Schema   string         `json:"$schema"`
 	Type     string         `json:"type"`
@@ -67,7 +67,8 @@ func openTeams(c *caller, u *url.URL, o options) (channel, error) {
 	return channel{markup: teamsMarkup, post: func(ctx context.Context, _ string, p post) error {
 		r, err := c.postJSON(ctx, own.String(), nil, teamsMessage{"message", p.title,
 			[]teamsAttachment{{"application/vnd.microsoft.card.adaptive", newTeamsCard(p)}}})
-		// Status 400 is retried, because a workflow that is turned off also returns it.
+		// Do not treat status 400 as a permanent rejection. Teams also returns it while the receiving workflow is
+		// turned off.
 		return c.verdict(r, err, !r.isPage(), http.StatusRequestEntityTooLarge)
 	}}, nil
 }

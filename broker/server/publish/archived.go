@@ -27,8 +27,8 @@ const (
 	oldTilesRetry = time.Minute     // maximum backoff after a failure
 )
 
-// Release prepares for dropping the events with index < size. It verifies and syncs their hash tiles, which cannot be
-// rebuilt afterwards.
+// Release must be called before the events with index < size are deleted. It verifies the files that hold those events'
+// Merkle tree hashes ("tiles"), and syncs them to disk. Once the events are gone, these files cannot be rebuilt.
 func (r *Publisher) Release(ctx context.Context, size uint64) error {
 	newest := r.newest.Load()
 	if newest == nil || newest.Size <= size {
@@ -81,9 +81,9 @@ func (r *Publisher) removeArchived() error {
 	return err
 }
 
-// skipArchived moves the published log forward if the next events to publish have been archived, so that this broker
-// does not have them. It writes the Merkle tree's rightmost tiles from the archive snapshot, which are enough to append
-// later events.
+// skipArchived handles the case that the next events to publish have been archived, so that this broker does not have
+// them. It jumps to the end of the archived events. Appending to a Merkle tree needs only the hashes along its right
+// edge, so it copies the files with those hashes from the archive snapshot.
 func (r *Publisher) skipArchived() error {
 	if r.head.Size >= r.Events.First() {
 		return nil
@@ -101,8 +101,9 @@ func (r *Publisher) skipArchived() error {
 	return nil
 }
 
-// withOldTiles wraps a source so that the tiles of archived events are read from disk and verified against the tree
-// head. With ask=true, it fetches a missing or altered tile from another broker.
+// withOldTiles returns a source of audit log files that also covers the hashes ("tiles") of archived events. It reads
+// those tiles from disk, and verifies them against the root hash in head. If ask is true, it replaces a missing or
+// altered tile with another broker's copy. All other files come from the source "newer".
 func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask bool) (source audit.Source) {
 	first := r.Events.First()
 	return func(name string) ([]byte, error) {

@@ -13,10 +13,12 @@ import (
 	"pim-ssh/broker/audit/tiles"
 )
 
-// Bundles gives access to the event log's compressed bundles of events. Once the event log has sealed a bundle,
-// Publisher takes all bundles from here and compresses nothing itself. It publishes a sealed bundle as a hard link to
-// the event log's file. Publisher never modifies a file in place, so replacing or deleting published files cannot
-// damage the event log.
+// Bundles gives access to the event log's bundles, which are compressed groups of consecutive events. A bundle is
+// "sealed" once it is full and has its own file.
+//
+// As soon as the event log has sealed any bundle, Publisher takes all bundles from here, instead of compressing events
+// itself. It publishes a sealed bundle as a hard link to the event log's file. That cannot harm the event log, because
+// Publisher only replaces or deletes its files, and never modifies them in place.
 type Bundles interface {
 	// SealedBundles returns the range [first, end) of bundles that have a file.
 	SealedBundles() (first, end uint64)
@@ -31,9 +33,11 @@ func (r *Publisher) sealedBundles() (first, end uint64) {
 	return r.Bundles.SealedBundles()
 }
 
-// growCompressed extends the published files like growBundle, but reuses the bundles of events that the event log has
-// already compressed. The first call reads all events of the current bundle, to check that the published files match
-// them. Later calls read only the new events.
+// growCompressed extends the published files to the given number of events, like growBundle. It reuses the compressed
+// data that the event log already has.
+//
+// It normally reads only the new events. The first call also rereads the earlier events of the last, unfinished bundle,
+// to check that the published files match them.
 func (r *Publisher) growCompressed(size uint64) error {
 	n := r.head.Size / audit.Width
 	first := r.head.Size
@@ -61,7 +65,8 @@ func (r *Publisher) growCompressed(size uint64) error {
 	return nil
 }
 
-// writeBundle writes or links a bundle's compressed file, and removes its plain one.
+// writeBundle publishes bundle number n, a group of consecutive events, as a gzip file. If the event log already has a
+// file for the bundle, it links to that file. It then removes any uncompressed copy of the bundle.
 func (r *Publisher) writeBundle(n, width uint64) error {
 	data, sealed, err := r.Bundles.Bundle(n, width)
 	switch {
@@ -82,9 +87,11 @@ func (r *Publisher) bundlePath(n, width uint64) string {
 	return r.path(tiles.BundlePath(n, width))
 }
 
-// linkSealed replaces the published copy of each finished ("sealed") bundle of events with a hard link to the event
-// log's own file. It stops before bundle number end. Bundles are linked in order, so after a restart a binary search
-// finds the first that is not linked yet.
+// linkSealed replaces the published copies of full ("sealed") bundles of events with hard links to the event log's own
+// files. It handles the bundles whose numbers are below end.
+//
+// After a restart, it finds where to continue with a binary search. That works because bundles are always linked in
+// order.
 func (r *Publisher) linkSealed(end uint64) error {
 	first, sealed := r.sealedBundles()
 	end = min(end, sealed)
@@ -100,7 +107,8 @@ func (r *Publisher) linkSealed(end uint64) error {
 	return nil
 }
 
-// isLinked reports whether writeBundle has finished linking or copying sealed bundle n.
+// isLinked reports whether the published file for bundle n is already a hard link to the event log's file, or a copy on
+// another file system. The bundle's uncompressed file must also be gone.
 func (r *Publisher) isLinked(n uint64) bool {
 	_, sealed, _ := r.Bundles.Bundle(n, audit.Width)
 	path := r.bundlePath(n, audit.Width)

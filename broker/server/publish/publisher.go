@@ -34,9 +34,9 @@ type EventLog interface {
 	ReadStale(fn func(*fsm.State)) error
 	// Events returns at most limit committed events from index on, and a channel that is closed once there are more.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
-	// First returns the index from which this broker holds the events.
+	// First returns the index of the oldest event that this broker has not archived and deleted.
 	First() uint64
-	// Carryover reads the archive snapshot, which replaces the events before First.
+	// Carryover reads the archive snapshot, which holds what brokers still need of the archived and deleted events.
 	Carryover() (*carryover.Carryover, error)
 }
 
@@ -46,13 +46,16 @@ const (
 	publishEvery = 200 * time.Millisecond
 	publishBusy  = time.Second           // upper limit of the pause, which grows when publishing is slow
 	publishRetry = 5 * time.Second       // after a failure
-	publishFirst = 20 * time.Millisecond // before the first checkpoint, which hosts are waiting for
+	publishFirst = 20 * time.Millisecond // used until the first checkpoint is signed; short because hosts wait for it
 	tileDir      = "tile"                // holds all files except the checkpoint
 )
 
-// Publisher publishes the audit log as tamper-evident files: tiles, and a signed checkpoint that covers them. After a
-// crash it continues from the checkpoint. It never signs a checkpoint that contradicts an earlier one. Damage to the
-// files does not block any decision. Only one Publisher may use a directory.
+// Publisher publishes the audit log as tamper-evident files: the pieces of a Merkle tree ("tiles"), and a checkpoint
+// that signs the tree's root hash. It never signs a checkpoint that contradicts an earlier one. After a crash, it
+// continues from the last checkpoint.
+//
+// The broker keeps handling requests even if these files are corrupt or missing. Only one Publisher may use a
+// directory.
 type Publisher struct {
 	Dir       string // created if missing
 	Key       ssh.Signer
@@ -63,10 +66,10 @@ type Publisher struct {
 	Published chan<- struct{}                    // closed by Run once there is a checkpoint; may be nil
 
 	head     statement.LogHead // size and root hash of the tree in the files
-	epoch    uint64            // restore epoch of the state being published
+	epoch    uint64            // epoch number of the latest restore from backup; 0 if there was none
 	loaded   bool
-	compared bool   // growCompressed has checked that the published files match the current bundle
-	linked   uint64 // bundles before this number have been hard-linked; 0 if unknown
+	compared bool   // growCompressed has made its one-time check of the published files against the events
+	linked   uint64 // number of the next bundle of events for linkSealed to hard-link; 0 if not yet known
 	removed  uint64 // the bundles before this event index have been removed
 	newest   atomic.Pointer[audit.Signed]
 	// partialTiles caches the partial tiles verified since the last checkpoint, because every host requests the same
@@ -96,8 +99,8 @@ func (r *Publisher) Run(ctx context.Context) {
 		}
 
 		if r.newest.Load() == nil {
-			// There is no checkpoint yet, so poll instead of waiting for new events. The first state may arrive as a
-			// snapshot, which would not signal the channel.
+			// There is no checkpoint yet, so poll instead of waiting on the "grown" channel. A new broker may receive
+			// its first state as a Raft snapshot, which does not signal that channel.
 			grown = nil
 		} else if r.Published != nil {
 			close(r.Published)
@@ -106,7 +109,7 @@ func (r *Publisher) Run(ctx context.Context) {
 		if grown != nil {
 			select {
 			case <-grown:
-			case <-time.After(publishRetry): // run again even without new events, to repair any damage that Read found
+			case <-time.After(publishRetry): // run even without new events, in case Read has found corrupt files to rebuild
 			case <-ctx.Done():
 			}
 		}
@@ -130,7 +133,8 @@ func (r *Publisher) Once() error {
 		digest = state.DigestLater()
 		r.epoch = state.Epoch().Number
 	})
-	// There is nothing to publish until the state has moved past the archived events. It can briefly lag behind them.
+	// Publish nothing until the state includes at least one event that has not been archived. For a short time, the
+	// state can be older than the end of the archive.
 	if err != nil || checkpoint.Size <= r.Events.First() {
 		return err
 	}
@@ -140,7 +144,7 @@ func (r *Publisher) Once() error {
 		return err
 	}
 	if r.damaged.Swap(false) {
-		r.head = statement.LogHead{} // rewrite all files from the start, which leaves undamaged ones the same
+		r.head = statement.LogHead{} // rewrite all files from the start; intact files just get the same content again
 	}
 
 	if newest := r.newest.Load(); newest != nil && newest.Size >= checkpoint.Size {
@@ -157,7 +161,8 @@ func (r *Publisher) Once() error {
 func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
-	// A full disk is not damage, and a rebuild would fail too.
+	// An error normally means that the files are corrupt, so rebuild them. The exception is a full disk, on which the
+	// rebuild would fail too.
 	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 	if err != nil && before.Size > 0 && !isFull {
 		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "error", err)
@@ -167,8 +172,10 @@ func (r *Publisher) grow(size uint64) error {
 }
 
 // restore rewrites the published files if they do not match the newest signed checkpoint. It runs when there are no new
-// events to sign. To check that no signed event has been lost, it asks the event log and not the state, which may still
-// lag behind after a restart.
+// events to sign.
+//
+// It first checks that this broker still has the last event that the checkpoint covers. It looks in the event log for
+// that, because the state may still be catching up after a restart.
 func (r *Publisher) restore(signed statement.LogHead) error {
 	last, _, err := r.Events.Events(signed.Size-1, 1)
 	if err == nil && len(last) == 0 {
@@ -221,11 +228,11 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	return r.removeLeftovers()
 }
 
-// clear starts a rebuild of the published files by deleting all tiles. It keeps the last signed checkpoint, against
-// which sign() verifies the new files.
+// clear starts a rebuild of the published files by deleting those that hold events and hashes. It keeps the last signed
+// checkpoint, so that sign() can check that the new files agree with it.
 //
-// If any events have been archived, it deletes nothing, because their tiles cannot be rebuilt. The rebuild then
-// overwrites the other files.
+// If any events have been archived, clear deletes nothing, because the files with their hashes cannot be rebuilt. The
+// rebuild then simply overwrites the files for the remaining events.
 func (r *Publisher) clear() error {
 	r.head = (statement.LogHead{})
 	if r.Events.First() > 0 {
@@ -248,7 +255,7 @@ func (r *Publisher) growTo(size uint64) error {
 			return fmt.Errorf("the event database ends at %d, before event %d", before.Size, size)
 		}
 		if before == begun {
-			continue // the current checkpoint still needs these partial tiles
+			continue // keep the partly filled tiles that we started from; the published checkpoint still refers to them
 		}
 		if err := r.removePartials(before); err != nil {
 			return err
@@ -381,7 +388,8 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 	return data, nil
 }
 
-// markDamaged schedules a rebuild of all files, and returns the error for the reader that found the damage.
+// markDamaged is called when a published file turns out to be corrupt. It schedules a rebuild of all files, and returns
+// an error that tells the client to try again.
 func (r *Publisher) markDamaged(err error) error {
 	if !r.damaged.Swap(true) {
 		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "dir", r.Dir, "error", err)
@@ -399,7 +407,8 @@ func (r *Publisher) write(name string, data []byte) error {
 	return atomicfile.WriteNoSync(path, data)
 }
 
-// removePartials removes the partial tiles of an earlier tree that wider tiles have replaced.
+// removePartials deletes files that became obsolete when the Merkle tree grew beyond the size in "before". The last
+// tiles of a tree are only partly filled, and each time that such a tile grows, it is written to a new file.
 func (r *Publisher) removePartials(before statement.LogHead) error {
 	current := tiles.Partials(r.head.Size)
 	for _, name := range tiles.Partials(before.Size) {

@@ -21,14 +21,16 @@ import (
 const (
 	defaultBurst = 600  // messages in one burst
 	rateRefill   = 10   // messages per second
-	maxSenders   = 8192 // unknown keys or SSO subjects to track; beyond this, all buckets are reset
+	maxSenders   = 8192 // how many senders a Limiter tracks; beyond this, it forgets them all (see KeepAll)
 	rateBytes    = 4096 // every rateBytes bytes of payload count as one extra message
-	rateSweep    = 3600 // seconds between sweeps that delete full buckets
+	rateSweep    = 3600 // seconds between sweeps that forget idle senders, whose token buckets have refilled
 )
 
 // Weight returns how many rate limit tokens a message costs. Large messages cost more, so that hosts cannot fill the
-// brokers' disks with reports. The cost is capped at that of the largest ordinary message. Only policies can be larger,
-// and few users can sign those.
+// brokers' disks with reports.
+//
+// Bytes beyond statement.MaxPayload cost nothing extra. Only policy revisions can be that large, and few users can sign
+// those.
 func Weight(payload []byte) int {
 	return 1 + min(len(payload), statement.MaxPayload)/rateBytes
 }
@@ -41,7 +43,8 @@ func ForKey(key statement.Key) Sender { return Sender("the key " + key.Fingerpri
 
 // Limiter limits how fast each sender may send statements.
 type Limiter struct {
-	// KeepAll disables the maxSenders limit. It is for known users and hosts, whose number is bounded.
+	// KeepAll lets the limiter track more than maxSenders senders. Set it only if all senders are known users and
+	// hosts, so that their number cannot grow without limit.
 	KeepAll bool
 	Burst   int        // 0 means defaultBurst
 	Refill  rate.Limit // 0 means rateRefill
@@ -89,7 +92,8 @@ func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	return nil
 }
 
-// Refund undoes Take. It avoids Reservation.Cancel, which returns fewer tokens if the sender has taken more since.
+// Refund gives back the tokens that Take removed, by taking a negative number of tokens. The rate package's
+// Reservation.Cancel would not work here: it gives back fewer tokens if the sender has taken more in the meantime.
 func (p *Limiter) Refund(key Sender, weight int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,7 +102,7 @@ func (p *Limiter) Refund(key Sender, weight int) {
 	}
 }
 
-// MostUsed returns how much of its allowance the busiest key has used, from 0 to 1.
+// MostUsed returns how close the busiest sender is to its rate limit, from 0 (idle) to 1 (at the limit).
 func (p *Limiter) MostUsed(now statement.Time) (used float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
