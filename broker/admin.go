@@ -5,8 +5,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RequireAdmin returns nil if the user currently has one of these admin duties. If the user could get one by requesting
-// a role, the error names that role. In all other cases it returns the error passed as otherwise.
+// RequireAdmin checks that the user currently has one of the given admin duties, such as operator or auditor. If not,
+// it returns an error that names a role which the user can request to get the duty. If there is no such role, it
+// returns the "otherwise" argument.
 func RequireAdmin(doc *policy.Document, person statement.Person, otherwise error, admins ...statement.Admin) error {
 	for _, admin := range admins {
 		if doc.Is(admin, person) {

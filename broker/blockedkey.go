@@ -11,9 +11,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BlockOrder decides which of a key's blocks and unblocks is the newest. It compares the policy revision first, and
-// then the time. A signer can write any time into a message, but a former operator's message is invalid if it names a
-// revision from after their removal.
+// BlockOrder orders the messages that block and unblock a key, to find the newest. It compares the policy revision that
+// each message names, and then their creation times.
+//
+// The revision comes first because it is harder to fake. A signer can write any time into a message, but a former
+// operator's message is invalid if it names a revision from after their removal.
 type BlockOrder struct {
 	Revision uint64
 	Created  statement.Time
@@ -27,7 +29,8 @@ func (o BlockOrder) After(other BlockOrder) bool {
 	return cmp.Or(cmp.Compare(o.Revision, other.Revision), cmp.Compare(o.Created, other.Created)) > 0
 }
 
-// Unblockable returns the keys of custodians and CAs. Nobody can block those, whoever held them before.
+// Unblockable returns the custodians' keys and the brokers' CA keys. These keys cannot be blocked, even if they once
+// belonged to an ordinary user.
 func Unblockable(doc *policy.Document) []statement.Key {
 	keys := doc.CAKeys()
 	if doc.Breakglass != nil {
@@ -36,11 +39,13 @@ func Unblockable(doc *policy.Document) []statement.Key {
 	return keys
 }
 
-// CheckBlockOnHost verifies a signed message that blocks or unblocks a key, and returns it with its signer's key.
+// CheckBlockOnHost verifies a signed message that blocks or unblocks a key. It returns the message and its signer's
+// key.
 //
-// A block only takes access away, so it stays valid when its signer or the key leaves the policy, and it applies even
-// before the host has the revision that it names. An unblock gives access, so its signer must be a current steward and
-// must have used the MFA that stewards need.
+// A block only takes access away, so the check is lenient. The block stays valid after its signer or the blocked key is
+// removed from the policy. It is also accepted if it names a policy revision that the host does not have yet.
+//
+// An unblock gives access, so its signer must be a current steward, and must have used the MFA that stewards need.
 func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (statement.Block, statement.Key, error) {
 	b, o, err := OpenStatement[statement.Block](c, p)
 	if err != nil && (b.Lift || KindOf(err) != Unavailable) {
@@ -59,8 +64,10 @@ func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (sta
 }
 
 // CheckMayBlock checks that the signer may block the user's keys. Operators and stewards may block anybody's keys, and
-// users may block their own. Being eligible for an operator role is enough, so a block never waits for a grant. A
-// blocker may block anybody except stewards and custodians.
+// users may block their own. A blocker, such as an HR system, may block anybody except stewards and custodians.
+//
+// A user who is merely eligible for an operator role counts as an operator, so that they need not wait for a grant
+// before blocking.
 func CheckMayBlock(doc *policy.Document, b statement.Block) error {
 	if doc.Blocker(b.Person) {
 		return CheckBlockerTarget(doc, b.Person, b.Of)
@@ -71,7 +78,8 @@ func CheckMayBlock(doc *policy.Document, b statement.Block) error {
 	return nil
 }
 
-// CheckBlockerTarget refuses a user whom no blocker can block.
+// CheckBlockerTarget returns an error if the user is a steward or a custodian. A blocker, such as an HR system, may not
+// block those users.
 func CheckBlockerTarget(doc *policy.Document, blocker, user statement.Person) error {
 	if doc.SafeFromBlockers(user) {
 		return Refuse(Denied, "blocker-protected", blocker, user)
@@ -87,11 +95,11 @@ func CheckMayLift(doc *policy.Document, b statement.Block) error {
 	return nil
 }
 
-// checkBlockSigner checks that the signer of a block was allowed to block. It tries the revision that the block names
-// and every later one, because any of them may have been in force when brokers accepted the block.
+// checkBlockSigner checks that the signer of a key block had the right to block. It tries the policy revision that the
+// message names and every later one, because any of them may have been in force when brokers accepted the message.
 //
-// A blocker must not block stewards or custodians, but could evade that rule by naming an old revision or a key's
-// former owner. So for a blocker, the key's current owner is checked too.
+// If the signer is a blocker, such as an HR system, the key's current owner must not be a steward or a custodian.
+// Without that extra check, a blocker could block such a key by naming an old revision, or the key's former owner.
 func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key statement.Key) (first error) {
 	named := min(b.Policy.Revision, c.Ref().Revision)
 	for doc := range c.Versions(named, policy.TopicAdmins, policy.TopicBreakglass, policy.TopicUser(b.Person), policy.TopicUser(b.Of)) {

@@ -1,4 +1,4 @@
-// Package addrlimit is the rule by which brokers and the mobile approval server apply a limit to IP addresses.
+// Package addrlimit computes the limits that brokers and the mobile approval server apply to each client IP address.
 //
 // An IPv6 /64 may be a data centre with thousands of hosts, or one machine that uses a new address for every request.
 // So each address has its own limit, and the addresses of one /64 also share a larger one. Callers do the counting.
@@ -6,17 +6,18 @@ package addrlimit
 
 import "net/netip"
 
-// NetworkFactor is how many times the limit of one address a whole IPv6 /64 may use. It is large enough that all the
-// hosts connected to a broker can be in one /64.
+// NetworkFactor sets the limit for a whole IPv6 /64, as a multiple of the limit for one address. The factor is large
+// enough for all of a broker's hosts to connect from the same /64.
 const NetworkFactor = 10
 
-// Share is the limit for all callers within a prefix.
+// Share is a limit that all clients in one range of IP addresses share.
 type Share struct {
 	Prefix netip.Prefix
 	Limit  int
 }
 
-// Address returns the IP address in HOST:PORT. Callers without one get the zero address, and share its limit.
+// Address returns the IP address from a string of the form IP:PORT. For any other string it returns the zero address,
+// so all such clients share one limit.
 func Address(remote string) netip.Addr {
 	at, _ := netip.ParseAddrPort(remote)
 	return at.Addr()
@@ -28,9 +29,11 @@ func Network(address netip.Addr) (netip.Prefix, bool) {
 	return network, network.IsValid()
 }
 
-// Shares returns the limits that apply to a caller: first the limit for its address and then, for IPv6, the limit for
-// its /64. A /64 gets at most seven eighths of the total, so that other callers always have room. When limiting a rate,
-// there is no total, so pass math.MaxInt.
+// Shares returns the limits that apply to a client: first the limit for its address and then, for IPv6, the limit for
+// its /64.
+//
+// The total argument is the limit for all clients together. One /64 gets at most seven eighths of it, so that some is
+// always left for others. A rate limit has no total, so pass math.MaxInt.
 func Shares(address netip.Addr, perAddress, total int) []Share {
 	address = address.Unmap()
 	shares := []Share{{netip.PrefixFrom(address, address.BitLen()), perAddress}}

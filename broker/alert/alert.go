@@ -62,9 +62,11 @@ func (a Alert) Involves(person statement.Person) bool {
 	return a.Person == person || slices.Contains(a.Actors, person)
 }
 
-// NeedsOther reports whether the user must leave the alert for another operator or auditor to acknowledge. A user may
-// not acknowledge an alert that involves them, unless all other operators and auditors also helped to cause it (see
-// Actors). An admin who was only the target of the user's action, such as a block or an approval, did not cause it.
+// NeedsOther reports whether the user must leave the alert for another operator or auditor to acknowledge. That is so
+// if the alert involves the user, and there is another operator or auditor who is not in a.Actors.
+//
+// An admin who was only the target of the user's action, such as a block or an approval, is not in a.Actors, and so
+// counts as available.
 func (a Alert) NeedsOther(doc *policy.Document, person statement.Person) bool {
 	involved := append([]statement.Person{person}, a.Actors...)
 	return a.Involves(person) && doc.HasOtherAdmin(involved, statement.Operator, statement.Auditor)
@@ -83,8 +85,8 @@ func (d *Detector) find(id statement.AlertID) *Alert {
 	return nil
 }
 
-// raise adds an alert and returns it, unless its severity is off. If it has no severity, it gets its rule's. The
-// pointer is valid until the next alert.
+// raise adds an alert and returns it. The alert's severity defaults to that of the rule. If the severity is "off",
+// raise adds nothing and returns nil. The returned pointer is valid only until the next alert is raised.
 func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
 	a.Severity = cmp.Or(a.Severity, Setting(d.doc, rule).Severity)
 	if a.Severity == policy.Off {
@@ -124,9 +126,9 @@ func (d *Detector) Open() (open int) {
 	return open
 }
 
-// dropAlerts makes space in a full list. It finds the combination of rule, user and host with the most alerts and drops
-// the older half of them, so that one flood does not displace other alerts. If no combination is a flood, it drops the
-// older half of the most frequent rule's alerts.
+// dropAlerts makes space in d.Alerts when the list is full. It groups the alerts by rule, user and host, and drops the
+// older half of the largest group. That way, one noisy source does not push out unrelated alerts. If every group is
+// smaller than the constant flood, it groups by rule alone.
 func (d *Detector) dropAlerts() {
 	type source struct {
 		rule   policy.AlertRule
@@ -160,12 +162,13 @@ func (d *Detector) dropAlerts() {
 	}
 }
 
-// flood is how many alerts one source must have before dropAlerts drops the older half of them. It is low enough that,
-// once MaxAlerts is reached, at least one rule has that many alerts.
+// flood is the smallest group of similar alerts that dropAlerts will halve. It is low enough that a full list of
+// MaxAlerts alerts always has this many from one rule.
 const flood = 500
 
-// occurred counts one occurrence for the alert's user and host, and raises the alert if today's count has reached the
-// rule's threshold. If the threshold is a duration, the caller must check it.
+// occurred raises an alert once the rule has matched often enough today, for the same user and host, to reach the
+// rule's threshold. Some rules have a duration as their threshold instead of a count. For those, the caller must check
+// the threshold.
 func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
 	if least := d.threshold(rule); least > 1 && !rule.HasDuration() {
 		key := fmt.Sprint(rule, " ", a.Person, " ", a.Host)
@@ -197,7 +200,9 @@ func (d *Detector) acknowledge(body statement.Acknowledgement) {
 			if body.Own {
 				a.AcknowledgedBy = body.Person
 			}
-			continue // someone with a stolen key must not add their own network to the baseline
+			// Do not learn from an alert that involves the user who acknowledges it. Otherwise a thief with that user's
+			// key could make the thief's network count as usual.
+			continue
 		}
 
 		a.AcknowledgedBy = body.Person

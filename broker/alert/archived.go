@@ -15,7 +15,8 @@ const learningTime = 30 * statement.Day
 // Recall is like Observe, but for archived events, of which only a selection is replayed. Call Restart after the last
 // archived event.
 func (d *Detector) Recall(e event.Event) summary.Event {
-	d.Checked = e.Head().At - e.Head().At%hour // skip the hourly checks, which would mistake the gap for silence
+	// Skip the hourly checks. Most archived events are not replayed, so hosts would wrongly appear to be silent.
+	d.Checked = e.Head().At - e.Head().At%hour
 	return d.Observe(e)
 }
 
@@ -24,13 +25,13 @@ type Standing struct {
 	Events   uint64
 	Rules    int
 	At       statement.Time
-	Ended    map[broker.RequestID]statement.Time // when each request in the state ended; 0 if it has not
+	Ended    map[broker.RequestID]statement.Time // the end time of each request that brokers still hold; 0 if it has not ended
 	Reviews  []broker.Review
 	Enrolled func(statement.HostName) bool
 }
 
-// Restart prepares a Detector to continue after the events passed to Recall. It forgets the alerts that they raised,
-// and restarts the timers for silent hosts and unused roles.
+// Restart prepares the Detector for normal use after archived events were replayed with Recall. It discards the alerts
+// that those events raised. The time for which a host has been silent, or a role unused, is counted afresh.
 func (d *Detector) Restart(s Standing) {
 	d.Events = s.Events
 	d.Raised = 0
@@ -82,7 +83,8 @@ func (d *Detector) Restart(s Standing) {
 // isLearning reports whether the Detector knows too little of users' history to call a request unusual.
 func (d *Detector) isLearning() bool { return d.Since != 0 && d.Now < d.Since.Add(learningTime) }
 
-// sinceText returns a suffix for an alert's text that says when counting began, or "" if it began with the first event.
+// sinceText returns ", counted from TIME" for an alert's text if the Detector's history is incomplete before that time.
+// It returns "" if the Detector has seen the whole audit log.
 func (d *Detector) sinceText() string {
 	if d.Since == 0 {
 		return ""
@@ -112,7 +114,8 @@ func (d *Detector) IsCurrent(id broker.RequestID) bool {
 // AwaitsReview reports whether an ID is that of a break-glass or console session that nobody has reviewed.
 func (d *Detector) AwaitsReview(entry string) bool { return d.Unreviewed[entry] != nil }
 
-// Fits reports whether d, which came from another broker, is consistent enough to replace this broker's own Detector.
+// Fits sanity-checks a Detector that was copied from another broker, before it replaces this broker's own. For example,
+// both must have seen the same number of events and have the same policy.
 func (d *Detector) Fits(own *Detector) bool {
 	isOdd := func(due event.GrantAlert) bool { return d.Requests[due.Grant.Stem().Request()] == nil }
 	return d.Events == own.Events && slices.Equal(d.Policy, own.Policy) && !slices.ContainsFunc(d.Due, isOdd) &&

@@ -44,11 +44,13 @@ func networkOf(source string) string {
 	return netip.PrefixFrom(address, bits).Masked().String()
 }
 
-// usualHours counts activations in each hour of the day, on working days and at weekends. Hours are UTC: brokers do
-// not know a user's time zone, which shifts all hours alike.
+// usualHours counts a user's grants by hour of the day. Row 0 is for working days, and row 1 for weekends. The hours
+// are in UTC, because brokers do not know the user's time zone. That does no harm, since a time zone would shift all
+// hours equally.
 type usualHours [2][24]uint32
 
-// nearHours is how many hours before and after an activation are usual too.
+// nearHours is the tolerance around a user's usual hours. For example, a grant in hour 9 makes the hours 7 to 11 count
+// as usual.
 const nearHours = 2
 
 func slotOf(at statement.Time) (weekend, hour int) {
@@ -63,7 +65,8 @@ func (u *usualHours) add(at statement.Time) {
 	u[weekend][hour]++
 }
 
-// count returns the number of activations in a range of hours that starts at from. The range wraps around midnight.
+// count returns the number of grants in a range of hours, which may cross midnight. For example, from=23 and hours=2
+// covers 23:00 to 01:00.
 func (u *usualHours) count(weekend, from, hours int) (n int) {
 	for i := range hours {
 		n += int(u[weekend][(from+i+24)%24])
@@ -100,7 +103,7 @@ func (u *usualHours) describe() string {
 // roleUse is who is eligible for a role, and how they use it.
 type roleUse struct {
 	People     map[statement.Person]*use
-	FirstRound statement.Time // when the first eligibility review opened; 0 if the role has no reviews
+	FirstRound statement.Time // when the periodic review of who is eligible first began; 0 if the role has no such review
 	Reminded   statement.Time
 }
 
@@ -114,10 +117,11 @@ type use struct {
 	Approver   statement.Person `json:",omitzero"` // the first approver of the last approved request
 	InARow     int              `json:",omitzero"` // how many requests in a row had Approver as their first approver
 	Unused     bool             `json:",omitzero"` // the unused_role alert has been raised
-	ByGroup    bool             `json:",omitzero"` // the last grant was given while the policy did not name the user as eligible
-	Answer     *answer          `json:",omitzero"`
-	LastBackup statement.Time   `json:",omitzero"` // when the backup job last completed a run
-	Overdue    statement.Time   `json:",omitzero"` // when backup_overdue was last raised
+	// At the user's last grant, the policy did not list them as eligible, as with a member of an SSO group.
+	ByGroup    bool           `json:",omitzero"`
+	Answer     *answer        `json:",omitzero"`
+	LastBackup statement.Time `json:",omitzero"` // when the backup job last completed a run
+	Overdue    statement.Time `json:",omitzero"` // when backup_overdue was last raised
 }
 
 func (d *Detector) role(name statement.RoleName) *roleUse {

@@ -8,9 +8,11 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// observeBlockerRefusal raises an alert when brokers refuse a message from a blocker, which is a credential that can
-// only block users, such as an HR system's. The blocker has exceeded its rights or its limit, so either a user who left
-// still has access, or the blocker's key is stolen. Such systems retry, so the same refusal counts only once an hour.
+// observeBlockerRefusal raises an alert when brokers refuse a message because a blocker exceeded its rights or its
+// limit. A blocker is a credential, such as an HR system's, that can only block users.
+//
+// The refusal means that either a user who left still has access, or the blocker's key is stolen. Such systems retry,
+// so the same refusal counts only once an hour.
 func (d *Detector) observeBlockerRefusal(e *event.StatementRefused) {
 	if !strings.HasPrefix(string(e.Why.Code), "blocker-") {
 		return

@@ -13,14 +13,15 @@ import (
 // When many hosts report the same cause, the first report raises an alert, and later hosts are added to that alert. New
 // information is added only while the alert is open, because nobody rereads a closed alert.
 
-// cause says which reports of one rule belong together.
+// cause is the key by which reports from different hosts are merged. Reports that trigger the same alert rule and have
+// the same cause share one alert.
 type cause struct {
 	what   string
 	byTime bool // the reports are grouped only because they are close in time
 }
 
-// identical returns a cause that groups reports of the same thing, such as one new sudo rule. They are grouped for a
-// day, because hosts scan at different times.
+// identical returns a cause that merges hosts' reports of the same thing, such as the same new sudo rule, into one
+// alert. Reports are merged for a whole day, because hosts run their scans at different times.
 func identical(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what)} }
 
 // coinciding returns a cause that merges reports from different hosts into one alert because they arrive at about the
@@ -39,8 +40,8 @@ type sharedAlert struct {
 	Until  statement.Time
 }
 
-// occurredOnHost is like the occurred method, but merges the reports of hosts that have the same cause. It returns the
-// alert that lists the host, which may be an existing alert.
+// occurredOnHost is like d.occurred, for an alert about a host. If another host has recently raised the alert with the
+// same cause, this host is added to that alert instead. It returns the new or existing alert.
 func (d *Detector) occurredOnHost(rule policy.AlertRule, c cause, a Alert, format string, args ...any) *Alert {
 	key := statement.HashOf([]byte(string(rule) + " " + c.what)).String()
 	if d.addToShared(key, c, a.Host) {
@@ -63,7 +64,8 @@ func (d *Detector) occurredOnHost(rule policy.AlertRule, c cause, a Alert, forma
 	return raised
 }
 
-// addToShared tries to add a host to the existing alert of a cause. It returns false if a new alert is needed.
+// addToShared tries to add a host to an alert that was already raised for the same cause. It returns false if the
+// caller must raise a new alert instead.
 func (d *Detector) addToShared(key string, c cause, host statement.HostName) bool {
 	s, known := d.Shared[key]
 	if !known || d.Now > s.Until {

@@ -137,7 +137,8 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 		return // brokers never announce a policy that does not parse
 	}
 
-	// Stewards have limited time to stop the revision, so neither the rule's threshold nor a low severity may hide it.
+	// Raise this alert whatever the rule's threshold, and at least as a warning, because stewards have only a limited
+	// time to stop the revision.
 	about := Alert{Actors: e.Stewards, Next: "to review it: pim-ssh policy log; any steward can stop it: pim-ssh policy stop"}
 	if d.Rules >= feature.AnnouncementWarnings && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
 		about.Severity = policy.Warning
@@ -202,7 +203,9 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	d.Contested = false
 	d.updateEligibility()
 	d.announceRounds()
-	if e.Index > 0 { // This check comes last, so that the alerts above get the same IDs as on brokers that run 0.3.0.
+	// Check the retention last. Alerts are numbered in order, and those above must get the same IDs as on brokers that
+	// run 0.3.0.
+	if e.Index > 0 {
 		d.observeRetention(before, about.Actors)
 	}
 }

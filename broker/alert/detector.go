@@ -27,10 +27,11 @@ type Detector struct {
 	LastRestore statement.Time `json:",omitzero"`
 	Rules       int            `json:",omitzero"` // the current rules version; may be 0 for versions before 7
 	Term        term           `json:",omitzero"`
-	// Since the current revision was adopted, the policy has forked or custodians have announced a revision of their
-	// own.
-	Contested bool           `json:",omitzero"`
-	Waiting   statement.Hash `json:",omitzero"` // hash of the last delayed revision; set since rules version 9
+	// Contested is set when the policy forks, or when custodians announce a revision without the stewards. It is
+	// cleared when the next revision is adopted.
+	Contested bool `json:",omitzero"`
+	// Hash of the last revision that was announced to take effect after a delay. Set only from rules version 9 on.
+	Waiting statement.Hash `json:",omitzero"`
 
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // alerts whose on_alert action is still to be carried out
@@ -42,7 +43,7 @@ type Detector struct {
 	Hosts      map[statement.HostName]*host
 	Unreviewed map[string]*unreviewed // by the id of the grant, or of the break-glass or console session
 	Drills     map[uint64]*series     // drills in progress, by the index of their first announcement
-	Logins     map[string]drillLogin  // by the id of the break-glass session
+	Logins     map[string]drillLogin  // the break-glass sessions of drills, by session ID
 	Today      map[string]int         // daily counters, such as those for the rules' thresholds
 	// Alerts that several hosts share, keyed by the hash of rule and cause.
 	Shared   map[string]sharedAlert        `json:",omitempty"`
@@ -50,13 +51,15 @@ type Detector struct {
 
 	CustodiansSince statement.Time                        `json:",omitzero"`
 	Drilled         map[statement.HostName]statement.Time `json:",omitempty"` // when each host last passed a drill
-	DrillReminded   statement.Time                        `json:",omitzero"`  // see findOverdueDrill
+	// When findOverdueDrill last raised an alert, or first ran.
+	DrillReminded statement.Time `json:",omitzero"`
 
 	doc        *policy.Document
 	difference DifferenceFunc
 	// If the current event raises an alert of this rule, nobody has to acknowledge that alert; see observeRoutine.
-	routine   policy.AlertRule
-	keyClaims map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
+	routine policy.AlertRule
+	// Maps the hash of an SSH host key to the hosts that have the key. It is nil until claimsOf builds it.
+	keyClaims map[uint64][]statement.HostName
 }
 
 // DifferenceFunc is the type of policyfile.DifferenceForAlert, which describes the changes between two policies. It is
@@ -86,7 +89,8 @@ func (d *Detector) Document() *policy.Document { return d.doc }
 // same alerts, or an acknowledgement would close a different alert on each.
 func (d *Detector) isQuiet() bool { return d.Rules >= feature.QuietAlerts }
 
-// Position returns the Detector's current position as an alert id. Every future alert has a greater id.
+// Position returns an alert ID that marks how far the Detector has got. Every alert that is raised later has a greater
+// ID.
 func (d *Detector) Position() statement.AlertID {
 	return statement.AlertID{Event: max(d.Events, 1) - 1, N: d.Raised}
 }
@@ -95,7 +99,8 @@ func (d *Detector) Position() statement.AlertID {
 // filled in.
 func (d *Detector) Observe(e event.Event) summary.Event {
 	row := summary.Of(e)
-	if d.Events == 0 || row.At.Add(hour) < d.Checked { // if an event is older than the last hourly check, a clock was ahead
+	// Restart the hourly checks at the first event, or if time has jumped back because a clock had been ahead.
+	if d.Events == 0 || row.At.Add(hour) < d.Checked {
 		d.Checked = row.At - row.At%hour
 		d.withdrawExpiry(row.At)
 	}

@@ -1,6 +1,6 @@
 // Package alert detects unusual activity in the audit log. It is deterministic: given the same events, every broker
-// raises the same alerts with the same ids. It never decides about access; the leader proposes how a role responds to
-// an alert.
+// raises the same alerts with the same IDs. The package itself never changes anyone's access. If a role has an on_alert
+// action, the Raft leader proposes that action.
 //
 // An alert's text is written once, when the alert is raised, and is then saved and copied between brokers of different
 // releases. Code must therefore never match on the text. Add a field to Alert instead, such as Drill.

@@ -13,9 +13,10 @@ import (
 // drillText is the text of the alert for a drill, which is an announced test of break-glass access. A drill raises only
 // this alert, at its first session. The alert is at most a warning, but the sessions still need a review.
 //
-// Only an operator or auditor can announce a drill. If the host or the custodians could, a thief with their keys could
-// disguise a real login as a drill. Nobody who took part can acknowledge the alert. A session that does not end like a
-// drill raises the alert for a real break-glass session (see findFalseDrills).
+// Three rules keep a real login from being disguised as a drill. First, only an operator or auditor can announce a
+// drill, so stealing the host's or the custodians' keys is not enough. Second, nobody who took part can acknowledge the
+// alert. Third, a session that lasts too long or has no drill result raises the normal break-glass alert (see
+// findFalseDrills).
 const drillText = drillPrefix + "%s: custodians logged in to %s by break-glass: %s; the drill's other " +
 	"sessions raise no alert, and are reviewed together as %s"
 
@@ -31,10 +32,11 @@ func (a Alert) IsDrill() bool {
 // These limits tell a drill from a real break-glass session.
 const (
 	DrillSessions                   = 2       // the most logins to one host in a drill
-	DrillLife     statement.Seconds = 10 * 60 // how long an announcement is valid
+	DrillLife     statement.Seconds = 10 * 60 // how long after its announcement a drill may take place
 )
 
-// drill is the newest drill that was announced for a host. The zero value matches no session.
+// drill describes the latest break-glass drill that was announced for a host. With the zero value, no session counts as
+// part of a drill.
 type drill struct {
 	Series     uint64
 	At         statement.Time
@@ -42,13 +44,15 @@ type drill struct {
 	Left       int // how many more sessions may count as part of the drill
 }
 
-// series is what users see as one drill across several hosts. It groups the announcements that one user made for the
-// same custodians. Each announcement must be for a different host, and within DrillLife of the previous one. A series
-// is identified by the index of its first announcement.
+// series is one break-glass drill across several hosts. The drill is announced separately for each host, and the series
+// is identified by the log index of the first announcement.
+//
+// An announcement joins a series if it has the same user and custodians, is for a new host, and comes within DrillLife
+// of the previous announcement.
 type series struct {
 	By         statement.Person
 	Custodians []statement.Person
-	Last       statement.Time // the time of the latest announcement
+	Last       statement.Time // when the drill was last announced for a host
 	Rang       bool
 	Hosts      int
 	Silent     []statement.HostName // hosts that have not reported a result yet
@@ -76,8 +80,9 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 
 	first := e.Index
 	for _, index := range sortedKeys(d.Drills) {
-		// Add the host to a running drill by the same user and custodians, unless that drill already includes the host.
-		// A repeat starts a new drill with a new alert, so that repeated announcements cannot hide continued access.
+		// Add the host to a running drill by the same user and custodians. If that drill already includes the host,
+		// start a new drill, which raises a new alert. Otherwise someone could keep using the host unnoticed by
+		// announcing the drill again and again.
 		if s := d.Drills[index]; s.By == e.Person && slices.Equal(s.Custodians, body.Custodians) && h.Drill.Series < index {
 			first = index
 		}
@@ -130,7 +135,7 @@ func (d *Detector) observeBreakglass(h *host, about Alert, index uint64, report 
 	}
 }
 
-// observeLeft notes that a break-glass session has ended, if it is part of a drill.
+// observeLeft marks a drill's break-glass session as ended. It ignores sessions that are not part of a drill.
 func (d *Detector) observeLeft(id string) {
 	if l, is := d.Logins[id]; is {
 		l.Ended = true
@@ -192,8 +197,8 @@ func (d *Detector) findFalseDrills() {
 	}
 }
 
-// endDrills removes the drills that are over, and raises an alert for hosts that reported no result. Silence counts as
-// failure, because a host that lets no custodian in does not know that a drill was attempted.
+// endDrills removes the drills that are over, and raises an alert for hosts that reported no result. A missing result
+// counts as a failure: if the custodians cannot log in, the host never learns of the drill, and so reports nothing.
 func (d *Detector) endDrills() {
 	for _, index := range sortedKeys(d.Drills) {
 		s := d.Drills[index]
@@ -247,8 +252,9 @@ func (d *Detector) remindOfDrill(one *unreviewed) {
 	d.replaceReminder(raised, one.Drill)
 }
 
-// take reports whether a break-glass session is part of the drill, and if so counts it. A session from before the
-// announcement is not part of it: a drill restarts the agent, which may then report older sessions.
+// take reports whether a break-glass session is part of the drill, and if so uses up one of the drill's allowed
+// sessions. Sessions that began before the drill was announced never match. Their reports can arrive now, because a
+// drill restarts the host's agent.
 func (a *drill) take(session statement.Report, now statement.Time) bool {
 	var entered []statement.Person
 	for _, custodian := range session.Custodians() {

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Break-glass must be tested on drillSample hosts in every drillInterval. A few hosts are enough for any fleet, because
-// each host checks its own break-glass setup. A drill only has to show that the custodians can still use their keys.
+// Break-glass access must be tested on three hosts every 90 days. That is enough for a fleet of any size, because each
+// host checks its own break-glass setup. A drill only has to show that the custodians can still use their keys.
 const (
 	drillSample   = 3
 	drillInterval = 90 * statement.Day
@@ -22,7 +22,7 @@ const (
 type DrillStatus struct {
 	Passed   int                  `json:"passed"`             // how many hosts passed a drill
 	Untested []statement.HostName `json:"untested,omitempty"` // enforcing hosts to drill next, so that enough hosts are tested
-	// Too few hosts have passed, and the custodians have not changed recently.
+	// A drill is overdue: too few hosts have passed one, although the current custodians have had at least 90 days.
 	Overdue bool `json:"overdue,omitzero"`
 }
 
@@ -46,9 +46,11 @@ func (d *Detector) DrillStatus(now statement.Time) (s DrillStatus) {
 	return s
 }
 
-// findOverdueDrill raises one alert for the fleet in each drillInterval while a drill is overdue. The first interval
-// starts with rules version 9. Brokers that were upgraded at different times remember different drills from before
-// then, and all brokers must raise the same alerts.
+// findOverdueDrill raises an alert if a break-glass drill is overdue, at most once per drillInterval for the whole
+// fleet.
+//
+// It stays silent for the first drillInterval under rules version 9. Brokers that were upgraded at different times
+// remember different drills from before that version, so they would not all raise the same alerts.
 func (d *Detector) findOverdueDrill() {
 	if d.Rules < feature.LessAlertNoise || d.doc.Breakglass == nil {
 		return

@@ -55,8 +55,9 @@ func (d *Detector) addAnswers(e *event.EligibilityReviewed) {
 	d.closeFinishedRound(body.Role)
 }
 
-// closeFinishedRound closes a role's reminder if no user is left to review or remove. A reminder that also names SSO
-// groups or workload identities stays open, because brokers cannot see whether those were reviewed.
+// closeFinishedRound closes the alert that a role's eligibility review is due, once no user is left to review or
+// remove. The alert stays open if it also names SSO groups or workload identities, because brokers cannot see whether
+// those were reviewed.
 func (d *Detector) closeFinishedRound(name statement.RoleName) {
 	if d.openAlert(subjectOf(policy.EligibilityDue, name)) == nil || d.notReviewed(name) != "" {
 		return
@@ -131,8 +132,8 @@ func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []
 	return all
 }
 
-// SSOUsers returns who has used a role through an SSO group, sorted. Only the identity provider knows whether they are
-// still members, so they have no recommendation or outcome.
+// SSOUsers returns the users who have used a role as members of an SSO group, sorted by name. It leaves the Recommended
+// and Outcome fields empty, because only the identity provider knows whether these users are still in the group.
 func (d *Detector) SSOUsers(name statement.RoleName, now statement.Time) (all []Eligibility) {
 	users := cmp.Or(d.Roles[name], &roleUse{}).People
 	for _, user := range sortedKeys(users) {
@@ -155,8 +156,8 @@ func (d *Detector) isUnderReview(name statement.RoleName, use *use) bool {
 	return d.Rules >= feature.ReviewAwareAlerts && review != nil && use.Last >= d.roundStart(name, d.Now).Add(-review.Every)
 }
 
-// addOutcome sets the result of the review round that opened at start. A decision to remove the user carries over to
-// later rounds until a reviewer answers again.
+// addOutcome sets e.Outcome for the round of the eligibility review that began at the given start time. If a reviewer
+// decided to remove the user, that decision also applies to later rounds, until a reviewer makes a new one.
 func (e *Eligibility) addOutcome(review *policy.EligibilityReview, first, start statement.Time, last *answer,
 	now statement.Time) {
 	if e.Since <= start {
@@ -182,8 +183,8 @@ func (e *Eligibility) addOutcome(review *policy.EligibilityReview, first, start 
 	}
 }
 
-// announceRounds raises an alert when a round of an eligibility review opens or closes, and repeats it while there are
-// users left to review or remove.
+// announceRounds raises an alert when a role's periodic eligibility review begins or reaches its deadline. The alert is
+// repeated for as long as there are users left to review or remove.
 func (d *Detector) announceRounds() {
 	for _, name := range sortedKeys(d.Roles) {
 		role := d.Roles[name]

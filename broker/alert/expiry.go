@@ -11,19 +11,19 @@ import (
 // term tracks the alerts about the policy's current expiry date. It is reset when a revision changes that date.
 type term struct {
 	Began   statement.Time `json:",omitzero"`
-	Warned  bool           `json:",omitzero"` // the advance warning was raised
+	Warned  bool           `json:",omitzero"` // the alert that the policy will soon expire was raised
 	Urgent  bool           `json:",omitzero"` // the warning was repeated as critical
 	Expired bool           `json:",omitzero"` // the alert that the policy has expired was raised
 }
 
-// From feature.CriticalExpiryAlerts on, expiry alerts are critical in the policy's last week, because pagers get only critical
-// alerts.
+// Alerts about the policy's expiry become critical in its last week, because only critical alerts reach pagers. This
+// applies from the rules version feature.CriticalExpiryAlerts on.
 const urgentNotice = 7 * statement.Day
 
 // checkExpiry raises an alert before the policy expires, in its last week, and when it has expired.
 func (d *Detector) checkExpiry() {
 	if !d.isQuiet() {
-		return // under older rules versions, hosts report the expiry as a finding
+		return // before rules version 7, the hosts report the policy's expiry instead, as a finding
 	}
 
 	expires := d.doc.Expires
@@ -54,8 +54,8 @@ func (d *Detector) checkExpiry() {
 	d.replaceReminder(raised)
 }
 
-// withdrawExpiry closes the policy_expiry alerts that are dated in the future, which a wrong clock has caused. It also
-// forgets that they were raised, so that they are raised again when the policy really expires.
+// withdrawExpiry undoes the policy_expiry alerts that were raised while a clock was ahead, and so are now dated in the
+// future. It closes them and resets d.Term, so that they are raised again when the policy really expires.
 func (d *Detector) withdrawExpiry(now statement.Time) {
 	for i, a := range d.Alerts {
 		if d.Rules >= feature.RoutineAlerts && a.Rule == policy.PolicyExpiry && a.At > now {
@@ -65,8 +65,8 @@ func (d *Detector) withdrawExpiry(now statement.Time) {
 	}
 }
 
-// onlyRenews reports whether the next revision expires later and changes nothing else. It is false while the policy is
-// contested, because the revision then also settles the dispute.
+// onlyRenews reports whether the next revision only postpones the policy's expiry. It returns false after a policy fork
+// or a revision announced by custodians (d.Contested), because the next revision then also decides which policy wins.
 func (d *Detector) onlyRenews(next policy.Document) bool {
 	if d.Contested || next.Expires <= d.doc.Expires {
 		return false

@@ -40,16 +40,18 @@ func (d *Detector) observeFindings(h *host, about Alert, report statement.Report
 	}
 }
 
-// hasOwnRule reports whether another rule raises the alert for a finding. The IDs are those of pam/doctor/finding.
+// hasOwnRule reports whether a host's finding is covered by a more specific alert rule, and so needs no host_finding
+// alert. Package pam/doctor/finding defines the findings' IDs.
 func (d *Detector) hasOwnRule(item string) bool {
 	switch id, _, _ := strings.Cut(item, ": "); id {
 	case "policy_expires_soon", "clock_skew", "breakglass_drill_failed":
 		return true
-	case "breakglass_drill": // hosts up to 0.5.0 report their own drill deadline; DrillStatus now tracks drills for all hosts
+	case "breakglass_drill": // Hosts up to 0.5.0 each report when their drill is due. DrillStatus now tracks that for the whole fleet.
 		return d.Rules >= feature.LessAlertNoise
 	case "policy_expired":
-		// The policy_expiry rule covers this finding only if the current policy has expired or is about to. Otherwise
-		// the host has missed a renewal, which needs an alert of its own.
+		// The host says that its policy has expired. If the brokers' policy has expired too, or is about to, the
+		// policy_expiry rule raises the alert. Otherwise the host has missed a renewal, which needs an alert of its
+		// own.
 		return d.Now.Add(coincidence) >= d.doc.Expires
 	}
 	return false

@@ -8,7 +8,8 @@ import (
 )
 
 // observeHostKeys raises an alert when two hosts claim the same SSH host key, and at least one of them is in a pool.
-// With a shared key, ssh could connect to the wrong machine. To prevent that, clients may ignore the pool host.
+// ssh cannot tell such hosts apart, so clients may ignore the pool host rather than risk connecting to the wrong
+// machine.
 func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key) {
 	h := getOrAdd(d.Hosts, name)
 	var all, added []uint64

@@ -24,10 +24,11 @@ type host struct {
 	Pool     statement.PoolName `json:",omitzero"`
 	Dropped  statement.Time     `json:",omitzero"` // when the host was dropped from its pool; 0 once it returns
 	Skewed   bool               `json:",omitzero"` // the clock_skew alert has been raised
-	// A gap in the host's report numbers is expected, as after a restore; see also mayBeForgotten.
+	// The host's next report may skip sequence numbers without raising an alert. This is set after a restore from
+	// backup, and in the cases that mayBeForgotten describes.
 	Restored   bool     `json:",omitzero"`
 	Enforcing  bool     `json:",omitzero"`
-	Listed     bool     `json:",omitzero"`  // the host has reported its standing privileges
+	Listed     bool     `json:",omitzero"`  // the host has reported which privileges exist there without a grant
 	Privileges []uint64 `json:",omitempty"` // hashes of the standing privileges
 	Findings   []uint64 `json:",omitempty"` // hashes of the findings; see identityOf
 	HostKeys   []uint64 `json:",omitempty"` // hashes of the SSH host keys
@@ -55,8 +56,8 @@ var breakglassTexts = map[string]string{
 	summary.ByGap:        "%s has a gap in its log of break-glass and console sessions: %s",
 }
 
-// observeRestore allows a gap in each host's report numbers. Every backup lacks the latest reports, so a restore would
-// otherwise raise reports_missing for every host.
+// observeRestore lets each host's next report skip sequence numbers after the brokers were restored from a backup.
+// Every backup lacks the latest reports, so every host would otherwise raise a reports_missing alert.
 func (d *Detector) observeRestore(at statement.Time) {
 	d.LastRestore = at
 	for _, h := range d.Hosts {
@@ -64,9 +65,11 @@ func (d *Detector) observeRestore(at statement.Time) {
 	}
 }
 
-// mayBeForgotten reports whether the brokers may have forgotten the earlier reports of a machine that is enrolling. A
-// gap in its report numbers is then expected. That happens if the machine got its first token before the last restore,
-// or if it has been away from its pool for longer than brokers remember.
+// mayBeForgotten reports whether an enrolling machine may have sent reports that the brokers no longer know of. Its
+// next report would then seem to skip sequence numbers.
+//
+// There are two cases. The machine was first admitted before the last restore from backup. Or it is a pool host that is
+// old enough to have been away for longer than brokers remember.
 func (d *Detector) mayBeForgotten(token statement.HostToken) bool {
 	return token.AdmittedAt() < d.LastRestore || (token.Pool != "" && d.Now.Sub(token.AdmittedAt()) > statement.MaxPoolToken)
 }
@@ -119,9 +122,11 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	}
 }
 
-// observeGap raises an alert for a gap in a host's report numbers, which means that reports after the given time are
-// lost. The size of the gap does not say how many. A host may skip a single number for many dropped reports, and it
-// skips many numbers when it does not know how much it lost.
+// observeGap raises an alert when a host's reports skip sequence numbers, which means that reports made after the given
+// time are lost.
+//
+// The alert cannot say how many are lost. A host may skip just one number after dropping many reports, and skips many
+// numbers when it does not know how many reports it lost.
 func (d *Detector) observeGap(e *event.HostReported, since statement.Time) {
 	about := Alert{Host: e.Host, Next: fmt.Sprintf("look for logins and sudo commands that the audit log lacks; on the "+
 		"host: journalctl -u pim-hostd --since '%s'", since.Std().Format(time.DateTime+" MST"))}
@@ -133,8 +138,8 @@ func (d *Detector) observeGap(e *event.HostReported, since statement.Time) {
 	d.occurredOnHost(policy.ReportsMissing, coinciding(isUnclean), about, what, e.Host, since)
 }
 
-// observeRemoval raises an alert if the host was enforcing. One operator's key can remove a host, which locks its users
-// out, stops its reports and frees its name.
+// observeRemoval raises an alert when an enforcing host is removed. A removal takes only one operator's key, yet it
+// locks the host's users out, stops the host's reports and frees its name for another machine.
 func (d *Detector) observeRemoval(e *event.HostRemoved) {
 	if h := d.Hosts[e.Host]; h != nil && h.Enforcing && h.Dropped == 0 && d.isQuiet() {
 		about := Alert{Host: e.Host, Actors: []statement.Person{e.Person},

@@ -94,7 +94,9 @@ type unreviewed struct {
 	Role            statement.RoleName `json:",omitzero"`
 	Host            statement.HostName `json:",omitzero"`
 	Since, Reminded statement.Time
-	Drill, Index    uint64 `json:",omitzero"` // for a drill's session: the drill's series and the index of the report
+	// Set only for a session in a drill: the log indexes of the drill's first announcement, and of the host's report of
+	// the session.
+	Drill, Index uint64 `json:",omitzero"`
 }
 
 func (d *Detector) awaitReview(id string, about Alert) {
@@ -177,6 +179,6 @@ func (d *Detector) dropOld() {
 	})
 }
 
-// maxBreakglassOfHost limits the unreviewed sessions that are remembered for one host. It matches the number that the
-// state machine tracks individually.
+// maxBreakglassOfHost is how many unreviewed break-glass or console sessions the Detector remembers for one host. The
+// brokers' state machine keeps the details of the same number of sessions.
 const maxBreakglassOfHost = 100

@@ -16,11 +16,11 @@ import (
 )
 
 // observeResidue raises the alert for changes that were left behind on a host after a grant. The alert names the
-// grant's holder only if, according to the host, no other user could have made the changes and the holder could.
-// Otherwise the alert names only the host.
+// grant's holder if, according to the host, the holder is the only user who could have made the changes. If not, it
+// names only the host.
 //
-// If the role has an on_alert action, the holder is named even if other users had grants too. Otherwise the holder
-// could escape that action by having an accomplice open a grant at the same time.
+// As an exception, if the role has an on_alert action, the holder is named even if other users had grants too. This
+// stops the holder from escaping that action by having an accomplice open a grant at the same time.
 func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summary.Event, report statement.Report) {
 	residue := report.LeftBehind()
 	if row.Request != "" {
@@ -109,9 +109,11 @@ func describeResidue(residue statement.Residue) string {
 	return residue.Summary()
 }
 
-// possibleAuthors returns the grants whose holders may have made a change on a host, with the grants that give root
-// first. The candidates are the reported grant (own) and the other grants that the host named (beside). Before rules
-// version 9 it returns nothing.
+// possibleAuthors returns the grants whose holders may have made a change on a host. Grants that give root come first.
+// Before rules version 9 it returns nothing.
+//
+// The "own" argument is the grant that the host's report is about, and "beside" lists the other grants that the report
+// names.
 func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, beside []string) []*Request {
 	ids := []broker.RequestID{own}
 	for _, grant := range beside {
@@ -133,8 +135,8 @@ func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, 
 
 func (d *Detector) givesRoot(r *Request) bool { return lint.GivesRoot(d.doc.Roles[r.Role]) }
 
-// subjectsOfChanges returns a key for each change, by which repeated reports of that change are recognised. Repeats
-// occur because a host reports a change once for each grant that was open.
+// subjectsOfChanges returns a deduplication key for each change that was left behind on a host. The keys are needed
+// because a host reports the same change once for each grant that was open.
 //
 // A finding does not show a file's contents, so two edits of one file look the same. To tell them apart, the key
 // includes the grants that most likely made the change.
@@ -151,17 +153,20 @@ func (d *Detector) subjectsOfChanges(host statement.HostName, findings []stateme
 	return changes
 }
 
-// firstSeen matches the suffix of a finding that says when the host first saw the change. That time differs from grant
-// to grant, so it is removed before findings are compared.
+// firstSeen matches the suffix "(by TIME, perhaps before the window)" of a finding, where TIME is when the host first
+// saw the change. The time differs between the reports for different grants, so the suffix is removed before findings
+// are compared.
 var firstSeen = text.LazyRegexp(` \(by \S+, perhaps before the window\)$`)
 
 // concernsAccess matches findings about files or packages that take part in access control.
 var concernsAccess = text.LazyRegexp(`pim-|ssh|sudo|PAM|polkit`)
 
-// isOrdinaryChange reports whether a role's expect_changes covers a finding.
+// isOrdinaryChange reports whether a change left behind on a host is of a kind that is expected from roles with the
+// expect_changes setting.
 func isOrdinaryChange(f statement.Finding) bool {
 	switch f.Kind {
-	// Modifying an existing account or group is never ordinary, because it could be root or the sudo group.
+	// Adding or removing an account or group is ordinary. Modifying an existing one is not, because it could be root or
+	// the sudo group.
 	case "account", "password", "group", "group password":
 		return f.Change != statement.ChangeChanged
 	case "cron", "at", "package", "unit", "shell start", "root's hook", "kernel", "program":

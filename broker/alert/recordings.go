@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// observeAnchor raises an alert when a host reports that it could not record a session, or that a recording has a gap
-// not yet seen today.
+// observeAnchor handles a host's report about a session recording. It raises an alert if the host could not record the
+// session, or if the recording has more gaps than were reported earlier today.
 //
 // Gaps often come in large numbers, so a grant gets no second alert within a day while its first alert is open. If the
 // grant is unknown, that limit applies to the host instead.

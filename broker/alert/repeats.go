@@ -19,7 +19,7 @@ func subjectOf(rule policy.AlertRule, about ...any) subject {
 	return subject(shortHash(fmt.Sprintln(rule, about)))
 }
 
-// openAlert returns the open alert about a subject, or nil.
+// openAlert returns the alert that d.track stored under the key s, or nil if there is none or it has been closed.
 func (d *Detector) openAlert(s subject) *Alert {
 	if a := d.find(d.Subjects[s]); a != nil && a.IsOpen() {
 		return a
@@ -27,8 +27,8 @@ func (d *Detector) openAlert(s subject) *Alert {
 	return nil
 }
 
-// track remembers an alert as the open alert about a subject. In this and the following functions, the alert is nil if
-// the rule's settings suppressed it.
+// track stores an open alert under the key s, so that later alerts about the same thing can be recognised as repeats.
+// Like the functions below, it accepts a nil alert, which d.raise returns if the rule's settings suppress the alert.
 func (d *Detector) track(a *Alert, s subject) {
 	if a == nil || !a.IsOpen() || d.Rules < feature.LessAlertNoise || len(d.Subjects) >= MaxAlerts {
 		return
@@ -52,7 +52,8 @@ func (d *Detector) foldRepeat(a *Alert, about ...any) {
 	d.track(a, s)
 }
 
-// replaceReminder keeps only the newest alert about a subject open, because it has the current figures.
+// replaceReminder closes the previous alert about the same thing, and leaves only the new alert open, because the new
+// one has the current figures.
 func (d *Detector) replaceReminder(a *Alert, about ...any) {
 	if a != nil {
 		d.resolve(a.Rule, about...)
@@ -68,8 +69,8 @@ func (d *Detector) resolve(rule policy.AlertRule, about ...any) {
 	}
 }
 
-// addActors marks users as involved in an alert that now covers their action too, so that they cannot close it
-// themselves.
+// addActors adds users to a.Actors, so that they cannot acknowledge the alert themselves. It is used when a later
+// action of theirs is merged into this alert.
 func (a *Alert) addActors(users ...statement.Person) {
 	for _, user := range users {
 		if !a.Involves(user) {
@@ -78,8 +79,9 @@ func (a *Alert) addActors(users ...statement.Person) {
 	}
 }
 
-// trackBrokers notes that the alert about a revision also covers the brokers that the revision adds or removes. When an
-// operator later adds or removes such a broker in the cluster, the resulting alert is treated as a repeat.
+// trackBrokers avoids two open alerts for one change of brokers. Adding or removing a broker takes both a policy
+// revision and an operator's change to the cluster. If the operator's change comes later, its alert counts as a repeat
+// of the revision's alert.
 func (d *Detector) trackBrokers(revision *Alert, next *policy.Document) {
 	if revision == nil {
 		return

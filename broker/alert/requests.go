@@ -76,7 +76,7 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	}
 
 	if d.doc.IsBackupJob(r.Person) {
-		return // the backup job has no usual hour, because its timer makes up for missed runs
+		return // Skip the unusual_hour rule. The backup job can run at any hour, because its systemd timer catches up on missed runs.
 	}
 	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0 && !d.isLearning()
 	if r.UnusualHour {
@@ -96,9 +96,9 @@ func (d *Detector) raiseHourAlert(id broker.RequestID, r *Request) {
 	}
 }
 
-// isRoamingJob reports whether a request is from a workload identity that keeps changing networks, such as a CI job on
-// hosted runners. Such a request raises no new_network alert. The result is always false if the role has an on_alert
-// action for that alert.
+// isRoamingJob reports whether to skip the new_network alert because the requester is a workload identity that keeps
+// changing networks, such as a CI job on hosted runners. The alert is never skipped if the role has an on_alert action
+// for it.
 func (d *Detector) isRoamingJob(r *Request, usual *baseline) bool {
 	_, isJob := d.doc.Machines[r.Person]
 	return d.isQuiet() && isJob && d.doc.Roles[r.Role].OnAlert[policy.NewNetwork] == "" &&
@@ -198,8 +198,8 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), about)
 	} else if d.doc.Alerts[rule].Severity == "" {
-		// Default to a warning, because under older rules versions this alert is raised even if the policy does not
-		// turn it on.
+		// The rule is off by default, but under older rules versions its alert must still be raised. So give the alert
+		// a severity here.
 		about.Severity = policy.Warning
 	}
 
@@ -212,9 +212,11 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		hosts, text.Duration(g.Until.Sub(g.From)))
 }
 
-// learn adds a grant's hour and network to the user's baseline, the record of their usual behaviour. An unusual hour or
-// network is added only if another user approved the request, so that a thief with one key cannot make it look usual.
-// It is never added if the role ends grants on the alert about it.
+// learn adds a grant's hour and network to the user's baseline, the record of their usual behaviour.
+//
+// An unusual hour or a new network is added only if another user approved the request. Otherwise a thief with one key
+// could make their own habits look usual. Even an approval is not enough if the role's on_alert setting ends grants for
+// that kind of alert.
 func (d *Detector) learn(r *Request) {
 	usual := getOrAdd(d.People, r.Person)
 	accepted := func(rule policy.AlertRule) bool {

@@ -62,11 +62,12 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 	}
 }
 
-// withoutShorterRetention returns a copy of a revision in which shortened retention periods are restored. They raise
-// an alert of their own, so only the revision's other changes decide whether its policy_change alert stays open.
+// withoutShorterRetention returns a copy of the next revision with any cuts to the retention periods undone. Such cuts
+// raise their own alert, recordings_shortened, so they are ignored when deciding whether the policy_change alert needs
+// an acknowledgement.
 func (d *Detector) withoutShorterRetention(next policy.Document) *policy.Document {
 	if _, isConfigured := d.doc.Alerts[policy.RecordingsShortened]; isConfigured {
-		return &next // the settings may suppress that alert
+		return &next // Undo nothing, because the policy's own settings for recordings_shortened may suppress that alert.
 	}
 	if next.Recordings != nil {
 		next.Recordings = new(*next.Recordings)

@@ -21,8 +21,9 @@ const (
 	joiningTime     = 7 * day // how long a new user's MFA enrolment counts as routine
 )
 
-// observeRoutine decides whether an event is routine, such as a harmless policy change. If so, it returns the rule
-// whose alert then needs no acknowledgement, and otherwise "". It must be called before the alert rules see the event.
+// observeRoutine recognises routine events, such as a harmless policy change, whose alerts need no acknowledgement. It
+// returns the alert rule that such an event triggers, or "" if the event is not routine. Call it before the alert rules
+// see the event.
 func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 	if d.Rules < feature.RoutineAlerts {
 		return ""
@@ -32,7 +33,7 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 	case *event.PolicyAdopted:
 		next, err := policy.Parse(e.Proof.Payload)
 		if err != nil {
-			return "" // brokers never adopt a policy that does not parse
+			return "" // cannot happen, because brokers adopt only policies that parse
 		}
 		d.observeJoinersAndRenewal(next)
 		bringsBackLeaver := d.observeLeavers(next)
@@ -44,7 +45,9 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 			d.resolve(policy.PolicyChange, e.Proof.Hash())
 			return policy.PolicyChange
 		}
-		if e.Proof.Hash() == d.Waiting { // a delayed revision already raised an alert when it was announced
+		// This revision was announced earlier, at the start of its delay. That raised an alert, so this second alert is
+		// routine.
+		if e.Proof.Hash() == d.Waiting {
 			return policy.PolicyChange
 		}
 	case *event.KeysBlocked:
@@ -90,7 +93,9 @@ func (d *Detector) observeLeavers(next *policy.Document) bool {
 	}
 	for name := range d.doc.People {
 		if !isListed(name) && !d.Contested {
-			d.resolve(policy.KeyBlock, name) // by removing the user, the stewards have confirmed any block of that user
+			// Close any alert about the user's keys being blocked. By removing the user, the stewards have agreed with
+			// the block.
+			d.resolve(policy.KeyBlock, name)
 		}
 	}
 	returns := slices.ContainsFunc(d.Leavers, isListed)
@@ -98,7 +103,8 @@ func (d *Detector) observeLeavers(next *policy.Document) bool {
 	return returns
 }
 
-// isHarmless reports whether all changes of a revision are routine.
+// isHarmless reports whether the next revision makes only routine changes, so that nobody has to acknowledge the alert
+// about it.
 func (d *Detector) isHarmless(next *policy.Document) bool {
 	if d.Rules < feature.LessAlertNoise {
 		return d.doc.IsRoutine(next)
@@ -111,7 +117,8 @@ func (d *Detector) isHarmless(next *policy.Document) bool {
 	return policy.IsRoutineFromRules9(d.doc, d.withoutShorterRetention(*next))
 }
 
-// widensUnapproved reports whether a revision gives a role without approval to more users, for longer or on more hosts.
+// widensUnapproved reports whether the next revision extends the access that a role gives without approval: to more
+// users, until a later date, or to more hosts.
 func (d *Detector) widensUnapproved(next *policy.Document, role statement.RoleName) bool {
 	before := usersWithoutApproval(d.doc, role)
 	for user, until := range usersWithoutApproval(next, role) {
@@ -134,8 +141,8 @@ func (d *Detector) widensUnapproved(next *policy.Document, role statement.RoleNa
 	return false
 }
 
-// usersWithoutApproval returns the users who can get a role with no approval and no emergency review, and until when
-// each can.
+// usersWithoutApproval returns the users who can get a role without approval, each with the time at which that right
+// ends. Emergency access, which is reviewed afterwards, does not count.
 func usersWithoutApproval(doc *policy.Document, name statement.RoleName) map[statement.Person]statement.Time {
 	role := doc.Roles[name]
 	if !role.Approvals.None {

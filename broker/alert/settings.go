@@ -63,8 +63,8 @@ func Setting(doc *policy.Document, rule policy.AlertRule) policy.AlertSetting {
 }
 
 // asksForUnapproved reports whether a policy mentions the unapproved_grant rule, in its alert settings or in a role's
-// on_alert. That turns the rule on even without a severity, because the rule was on by default up to 0.3.0 and older
-// policies rely on that.
+// on_alert. The rule is then on by default, without an explicit severity. Older policies rely on that, because the rule
+// was always on by default up to release 0.3.0.
 func asksForUnapproved(doc *policy.Document) bool {
 	for _, role := range doc.Roles {
 		if role.OnAlert[policy.UnapprovedGrant] != "" {

@@ -27,10 +27,11 @@ const (
 // Archived answers GET /v1/archived.
 type Archived struct {
 	First uint64 `json:"first"` // the index of the first event that this broker still holds
-	// Statement is the operator's signed message about the events before First; nil if the broker has dropped none.
+	// Statement is the message in which an operator confirmed that the events before index First are archived. It is
+	// nil if this broker still has all events.
 	Statement *statement.Proof `json:"statement,omitzero"`
-	// Newest is the latest signed archive message that the cluster has accepted. This broker may not have dropped those
-	// events yet.
+	// Newest is the latest such confirmation that the cluster has accepted. It is newer than Statement if this broker
+	// has not deleted the newly archived events yet.
 	Newest *statement.Proof `json:"newest,omitzero"`
 }
 

@@ -12,15 +12,17 @@ import (
 	"sync/atomic"
 )
 
-// Both ends pin each other's key in TLS, and a broker expects nothing before the handshake. So a load balancer works
-// only if it passes the bytes on unchanged. This file recognises the errors that a client gets when a load
-// balancer does not.
+// This file recognises the errors that a misconfigured load balancer causes for a client. A load balancer must pass the
+// bytes on unchanged. It cannot terminate TLS, because both ends check each other's exact key. Nor can it add a header,
+// because a broker expects the connection to begin with the TLS handshake.
 
-// PlainTCPHint is the next step after a handshakeError.
+// PlainTCPHint is the advice shown to users when a TLS handshake fails in a way that points to a proxy or load
+// balancer.
 const PlainTCPHint = "a proxy or load balancer in front of a broker must pass plain TCP, without the PROXY protocol or TLS " +
 	"termination; if there is none, check the address, and on the broker run: journalctl -u pim-brokerd"
 
-// handshakeError means that the connection was accepted, but the TLS handshake did not go as it does with a broker.
+// handshakeError means that the server accepted the TCP connection, but did not behave like a broker in the TLS
+// handshake.
 type handshakeError string
 
 func (e handshakeError) Error() string { return string(e) }
@@ -66,7 +68,8 @@ func explainHandshake(err error) error {
 	case errors.Is(err, io.EOF), network != nil && !network.Timeout() && (network.Op == "read" || network.Op == "write"):
 		return errHungUp
 	case errors.As(err, new(tls.RecordHeaderError)),
-		// crypto/tls does not export the type of an alert that it has received
+		// The server sent a TLS alert other than "internal error". Compare texts, because crypto/tls does not export
+		// the error's type.
 		network != nil && network.Op == "remote error" && network.Err.Error() != alertInternalError.Error():
 		return fmt.Errorf("%w (%v)", errOtherTLS, err)
 	}

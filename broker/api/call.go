@@ -47,9 +47,10 @@ func (c *Client) sendJSON(ctx context.Context, method, path string, body, into a
 // call sends a request to one broker after another. It moves on only if a broker is unreachable, silent or unavailable,
 // or reports a clock difference. Any other response is final.
 //
-// If no broker answers, they may be electing a leader, so call keeps retrying for electionTime. A client with only one
-// address retries only if the TLS handshake timed out. A second attempt can then succeed, because either side may just
-// have paused, or a load balancer may choose another broker.
+// If no broker answers, the brokers may be electing a leader, so call keeps retrying for electionTime.
+//
+// A client with only one address retries only after a TLS handshake timeout. That timeout may not recur: either machine
+// may just have stalled briefly, or a load balancer may choose another broker next time.
 func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []byte, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -84,7 +85,8 @@ func (c *Client) tryAll(ctx context.Context, method, pathAndQuery string, body [
 		return readAnswer(response, into)
 	})
 
-	// Switch to each new leader only once, because it may be unreachable from here.
+	// If the response names a new leader, send the next request there first. Do so only once for each leader, because
+	// this client may be unable to reach it.
 	if leader >= 0 && !c.isHost && int32(leader) != c.hinted.Swap(int32(leader)) {
 		c.first.Store(int32(leader))
 	}
@@ -120,7 +122,8 @@ func (c *Client) eachBroker(try func(address string) error) error {
 		}
 	}
 
-	// Unavailable brokers may be electing a leader, which is worth a retry.
+	// Return the clock error only if no broker said that it is unavailable. Such a broker may just be waiting for a
+	// leader election, so the caller should retry.
 	if wrongClock != nil && !slices.ContainsFunc(causes, unavailable) {
 		return wrongClock
 	}

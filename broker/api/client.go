@@ -34,11 +34,13 @@ const (
 
 // Timeouts of a client that can ask another broker instead.
 const (
-	nextDialTimeout   = 1 * time.Second
-	nextAnswerTimeout = 6 * time.Second // long enough for a running broker to reply that it is unavailable
-	electionTime      = 6 * time.Second // brokers usually replace a dead leader within three seconds
-	firstPause        = 50 * time.Millisecond
-	lastPause         = 400 * time.Millisecond
+	nextDialTimeout = 1 * time.Second
+	// How long to wait for one broker's response. It gives a running broker time to reply that it is unavailable.
+	nextAnswerTimeout = 6 * time.Second
+	// How long to keep retrying while brokers elect a leader, which usually takes under three seconds.
+	electionTime = 6 * time.Second
+	firstPause   = 50 * time.Millisecond
+	lastPause    = 400 * time.Millisecond
 )
 
 // maxAnswer is the largest answer in bytes that a client reads.
@@ -46,11 +48,12 @@ const maxAnswer = 64 << 20
 
 // Config says which brokers a Client calls, and as whom.
 type Config struct {
-	Policy   *policy.Document // supplies the brokers' addresses and pinned identity keys
-	Address  string           // if set, the only host:port to dial (PIM_SSH_BROKER); the brokers' keys stay pinned
-	Proxy    string           // the URL of an HTTP proxy; defaults to $PIM_SSH_PROXY
-	Reader   *Reader          // signs a user's reads; if nil, only public routes can be read
-	Identity crypto.Signer    // a host's key for TLS; nil for users
+	Policy *policy.Document // supplies the brokers' addresses, and the TLS keys that they must have
+	// If set, the only host:port to dial (PIM_SSH_BROKER). The server must still have the key of a broker in Policy.
+	Address  string
+	Proxy    string        // the URL of an HTTP proxy; defaults to $PIM_SSH_PROXY
+	Reader   *Reader       // signs a user's reads; if nil, only public routes can be read
+	Identity crypto.Signer // a host's key for TLS; nil for users
 	// How far down the list of brokers to start. A host increases this to move on from a broker that it has rejected.
 	Skip   int
 	Blocks statement.Hash // a host's digest of its blocked keys; see HeaderBlocks
@@ -58,7 +61,7 @@ type Config struct {
 
 	// Dial opens the connections that TLS runs over. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// LastAddresses, if not nil, keeps brokers reachable while DNS does not answer.
+	// LastAddresses, if not nil, caches the brokers' IP addresses, which are dialled when DNS is down.
 	LastAddresses *LastAddresses
 }
 
@@ -168,13 +171,14 @@ func (c *Client) As(reader *Reader) *Client {
 // Close drops idle connections.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
-// Policies returns the policy revisions after a revision, in order, and the announced one. They are not verified: check
-// them with policy.Chain.
+// Policies returns the policy revisions whose numbers are greater than the "after" argument, in order. It also returns
+// the revision that is waiting out its delay, if any. The caller must verify them all with policy.Chain.
 func (c *Client) Policies(ctx context.Context, after uint64) (Policies, error) {
 	return getAs[Policies](ctx, c, "/v1/policy?after="+strconv.FormatUint(after, 10))
 }
 
-// PackedPolicies is Policies for a caller that reads the answer with policy.Chain.Unpack or Extend.
+// PackedPolicies is like Policies, but lets the broker send revisions as deltas instead of full documents. Decode the
+// result with policy.Chain.Unpack or Extend.
 func (c *Client) PackedPolicies(ctx context.Context, after uint64) (Policies, error) {
 	packed := *c
 	packed.unpacks = true
@@ -321,8 +325,8 @@ func (c *Client) DroppedHost(ctx context.Context, name statement.HostName) (stat
 	return answer.Dropped, err
 }
 
-// Ask returns a host's signed report of the access that the caller asked for on that host. The code identifies the
-// report.
+// Ask fetches a request that the calling user started on a host with "pim-ssh sudo", given its confirmation code. The
+// request is in the form of a report signed by that host.
 func (c *Client) Ask(ctx context.Context, code statement.AskCode) (statement.Proof, error) {
 	answer, err := getAs[AskView](ctx, c, "/v1/asks/"+string(code))
 	return answer.Report, err
@@ -352,13 +356,13 @@ func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error
 	}.each("", take)
 }
 
-// Record returns a source that reads a broker's audit log. Auditors may read all of it, and hosts everything except the
-// events. The error for a missing file also matches fs.ErrNotExist.
+// Record returns a function that downloads the files of a broker's audit log. Auditors may read every file. Hosts may
+// read the checkpoints and hashes, but not the events. The error for a missing file also matches fs.ErrNotExist.
 func (c *Client) Record(ctx context.Context) audit.Source {
 	return c.auditLog(func(path string, into any) error { return c.get(ctx, path, into) })
 }
 
-// RecordOnce is like Record, but tries each broker only once.
+// RecordOnce reads the audit log as the Record method does, but gives up after trying each broker once.
 func (c *Client) RecordOnce(ctx context.Context) audit.Source {
 	return c.auditLog(func(path string, into any) error { return c.tryAll(ctx, http.MethodGet, path, nil, into) })
 }
@@ -397,7 +401,8 @@ const UnlistedCA = "this broker's CA key is not in the policy"
 // UnlistedCAHint tells the user what to do about an UnlistedCA error.
 const UnlistedCAHint = "ask an operator: pim-ssh cluster status shows which broker it is and what to do"
 
-// unreachable is the error when no broker gave an answer.
+// unreachable combines the errors from all brokers into one error, with a suitable hint, when none of them could serve
+// a request.
 func (c *Client) unreachable(causes []error) error {
 	if slices.ContainsFunc(causes, func(cause error) bool { return strings.HasSuffix(cause.Error(), UnlistedCA) }) {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "no broker issued a certificate: " + summarize(causes),

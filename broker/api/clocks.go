@@ -9,7 +9,8 @@ import (
 // HintClocks is the hint in errors that a wrong clock can cause. Clients compare it, so its text must not change.
 const HintClocks = "check the clocks of this machine and of the broker, correct the wrong one, and run the command again"
 
-// IsClockError reports whether a broker's clock differs too much from the caller's. Another broker's may be right.
+// IsClockError reports whether a broker refused a request because its clock differs too much from the caller's. It is
+// then worth trying another broker, whose clock may be right.
 func IsClockError(err error) bool {
 	refusal, is := errors.AsType[*broker.Error](err)
 	return is && refusal.Hint == HintClocks

@@ -69,8 +69,8 @@ type BrokerView struct {
 	Name       statement.BrokerName `json:"name"`
 	Address    string               `json:"address"` // "" if the policy no longer lists the broker
 	Membership Membership           `json:"standing"`
-	// Disk is the ID of the disk with which the broker was added to the cluster. The cluster's initial brokers were
-	// never added, so for them it is the ID that they report.
+	// Disk is the random ID of the broker's storage, as recorded when an operator added the broker to the cluster. The
+	// cluster's initial brokers have no such record, so they report the ID themselves.
 	Disk      statement.Disk `json:"disk,omitzero"`
 	Founding  bool           `json:"founding"`
 	Reachable bool           `json:"reachable"`
@@ -105,7 +105,8 @@ func (c Cluster) Voters() []BrokerView {
 	return slices.DeleteFunc(slices.Clone(c.Brokers), func(b BrokerView) bool { return b.Membership != MembershipVoter })
 }
 
-// BrokenLinks names each direction in which one running voter cannot reach another; "" if there is none.
+// BrokenLinks describes the connection failures between running, voting brokers, such as "b1 cannot reach b2 at
+// ADDRESS". It returns "" if there are none.
 func (c Cluster) BrokenLinks() string {
 	var links []string
 	for _, to := range c.Voters() {
@@ -152,8 +153,8 @@ func (c *Client) CheckDestinations(ctx context.Context) error {
 		"%s", strings.Join(problems, "; "))
 }
 
-// Status asks a broker for its status, and for the policies that it knows after a revision. An answer under another
-// broker's name is refused.
+// Status asks another broker for its status, and for any policy revisions newer than the given one. It returns an error
+// if the broker that answers does not have the expected name.
 func (p *Peers) Status(ctx context.Context, name statement.BrokerName, to policy.Broker, revision uint64) (PeerStatus,
 	error) {
 	var answer PeerStatus

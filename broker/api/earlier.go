@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Earlier returns the requester's most recent grants of the role that a request is for.
+// Earlier returns the most recent earlier grants that have the same user and role as the given request.
 func (c *Client) Earlier(ctx context.Context, id broker.RequestID) (summary.Earlier, error) {
 	return getAs[summary.Earlier](ctx, c, "/v1/earlier/"+string(id))
 }

@@ -20,24 +20,27 @@ type EndState string
 const (
 	EndUnconfirmed EndState = "unconfirmed" // sessions may still run on some host
 	EndConfirmed   EndState = "confirmed"   // every host has reported that nothing runs under the grant
-	EndExpired     EndState = "expired"     // some host never reported, but the window is over
+	EndExpired     EndState = "expired"     // some host never confirmed, but the grant would have expired by now anyway
 )
 
 // MaxListedHosts limits the unconfirmed hosts that are named for each grant in a list of early ends.
 const MaxListedHosts = 20
 
-// EarlyEnd is a grant that was revoked, returned or shortened, and which of its hosts have confirmed that.
+// EarlyEnd describes a grant that was revoked, returned or shortened. It says which of the grant's hosts have confirmed
+// that the grant has ended there.
 type EarlyEnd struct {
-	Grant       broker.GrantID     `json:"grant"`
-	Person      statement.Person   `json:"person"`
-	Role        statement.RoleName `json:"role"`
-	Phase       broker.Phase       `json:"phase"`
-	State       EndState           `json:"state"`
-	Until       statement.Time     `json:"until"` // sessions may run until then on a host that has not confirmed
-	Hosts       int                `json:"hosts"` // how many hosts may have had the grant
-	Confirmed   int                `json:"confirmed"`
-	Unconfirmed []UnconfirmedHost  `json:"unconfirmed"`        // sorted by name; in a list, at most MaxListedHosts
-	EndedOn     []broker.EndedOn   `json:"ended_on,omitempty"` // set only when a single grant is requested
+	Grant     broker.GrantID     `json:"grant"`
+	Person    statement.Person   `json:"person"`
+	Role      statement.RoleName `json:"role"`
+	Phase     broker.Phase       `json:"phase"`
+	State     EndState           `json:"state"`
+	Until     statement.Time     `json:"until"` // when the grant expires on hosts that have not confirmed the early end
+	Hosts     int                `json:"hosts"` // how many hosts may have had the grant
+	Confirmed int                `json:"confirmed"`
+	// The hosts that have not confirmed, sorted by name. When several grants are listed, each has at most
+	// MaxListedHosts here.
+	Unconfirmed []UnconfirmedHost `json:"unconfirmed"`
+	EndedOn     []broker.EndedOn  `json:"ended_on,omitempty"` // set only when a single grant is requested
 }
 
 // UnconfirmedHost is a host that has not reported the end of a grant.

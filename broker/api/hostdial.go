@@ -23,26 +23,27 @@ var (
 	errBusy             = errors.New("the broker is busy with other hosts")
 )
 
-// hostDialer makes the TLS connections of a host.
+// hostDialer opens a host's TLS connections to brokers, and decides how long to wait for each handshake.
 //
 // Thousands of hosts dial at the same moment, after a broker's restart or to report one revocation. If each gave up
-// early and dialled again, they would multiply the load. A busy broker sends the first byte of its answer at once, and
-// the host then waits for its turn.
+// early and dialled again, they would multiply the load. So a busy broker sends the first byte of its handshake at
+// once, which tells the host to wait for its turn.
 //
-// A silent broker may be frozen, so the host soon moves on to the next. But it may also be far away, or be a busy
-// broker of 0.3.0. So the host waits longer for a broker that has answered before, and for the last one on its list.
+// A broker that sends nothing may be frozen, so the host soon moves on to the next. But that broker may just be far
+// away, or be busy and run 0.3.0, which sends no early byte. So the host waits longer for a broker that has answered
+// before, and for the last broker on its list.
 type hostDialer struct {
 	connect dialFunc
 	config  *tls.Config
 	long    time.Duration
 	last    string // the address that is asked last
-	// Dial the same address again after a handshake times out. This is set if the host has only one address, which may
-	// be a load balancer that picks another broker next time.
+	// If redials is set, the same address is dialled again after a handshake times out. It is set if the host knows
+	// only one broker address. That address may be a load balancer, which can pick another broker next time.
 	redials  bool
-	answered atomic.Pointer[string] // the address of the newest handshake that succeeded
+	answered atomic.Pointer[string] // the address of the broker that last completed a handshake
 }
 
-// patience returns how long the first connection to an address may stay silent.
+// patience returns how long to wait for the broker's first byte, on the first attempt to connect to an address.
 func (d *hostDialer) patience(address string) time.Duration {
 	answered := d.answered.Load()
 	if !d.redials && (address == d.last || (answered != nil && address == *answered)) {
@@ -85,9 +86,11 @@ func (d *hostDialer) handshake(ctx context.Context, plain *firstByteConn, addres
 	return nil, explainHandshake(err)
 }
 
-// limitAnswer starts the timeout for one broker: it calls cancel unless stop is called in time. For a host the timeout
-// starts only once it is connected, so that it keeps its place in a busy broker's queue. The request must use the
-// returned context.
+// limitAnswer starts a timer that cancels a request if the broker does not respond in time. Send the request with the
+// returned context, and call stop to stop the timer.
+//
+// For a host, the timer starts only once the connection is established, so that the host keeps its place in a busy
+// broker's queue of handshakes.
 func (c *Client) limitAnswer(ctx context.Context, cancel context.CancelCauseFunc) (_ context.Context, stop func() bool) {
 	timer := time.AfterFunc(c.timeout, func() { cancel(context.DeadlineExceeded) })
 	if !c.isHost {

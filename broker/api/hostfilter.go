@@ -64,8 +64,8 @@ func (f HostFilter) Under(g broker.Grant) HostFilter {
 	return f.Within(policy.Selector{Labels: g.Labels}).Within(g.Reach)
 }
 
-// Matcher returns a function that reports whether a host matches the filter. Give that function a host's addresses only
-// if an operator signed them. No operator signs a pool host's addresses, so pass none for such a host.
+// Matcher returns a function that reports whether a host matches the filter. The addresses passed to that function must
+// have been signed by an operator. Pool hosts enrol without an operator, so pass no addresses for them.
 func (f HostFilter) Matcher() func(name statement.HostName, addresses []string, labels map[string]string) bool {
 	names := map[statement.HostName]bool{}
 	asked := map[string]bool{}

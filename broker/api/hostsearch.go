@@ -33,9 +33,9 @@ type LogPosition struct {
 type HostSearch struct {
 	Filter HostFilter         `json:"filter"`
 	After  statement.HostName `json:"after,omitzero"` // the last host of the previous page
-	// Since is an audit log index, and is used only in a large fleet. If it is set, HostMatches.Changed lists the hosts
-	// that were removed or got new SSH host keys since that index. If Added is set too, the list also has newly
-	// enrolled hosts, except pool hosts.
+	// Since asks which hosts were removed or got new SSH host keys since this audit log index. With Added set, it also
+	// asks for newly enrolled hosts, except pool hosts. The answer is in HostMatches.Changed. Both fields are used only
+	// in fleets of more than SmallFleet hosts.
 	Since uint64 `json:"since,omitzero"`
 	Added bool   `json:"added,omitzero"`
 	// Complete asks for completions instead of hosts: the host names and labels that start with this prefix.
@@ -47,23 +47,25 @@ type HostMatches struct {
 	Hosts   []HostView `json:"hosts"`            // sorted by name
 	More    bool       `json:"more,omitzero"`    // another page follows
 	Omitted int        `json:"omitted,omitzero"` // how many matches are past the limit
-	// Rivals lists other hosts that claim the same name or SSH host key as a host in Hosts. A conflict is listed only
-	// if at least one of the two hosts is in a pool.
+	// Rivals lists further hosts that conflict with a matching host, by claiming the same name or SSH host key.
+	// Conflicts that involve no pool host are left out.
 	Rivals []HostView `json:"rivals,omitempty"`
-	// Removed has the signed removals of machines that had one of the names that were requested or found.
+	// Removed has the signed messages that removed former hosts, for each host name in the search or in its result.
 	Removed []statement.Proof `json:"removed,omitempty"`
 	// Words holds the shell completions: host names, then labels as KEY=VALUE. If there are too many, the last one in
 	// sort order is still included, so that the shell computes the same common prefix as for the full list.
 	Words []string `json:"words,omitempty"`
 
-	Enrolled int            `json:"enrolled"`         // how many hosts there are; 0 for a caller who may not see them
-	Version  statement.Hash `json:"version,omitzero"` // Hosts.Version of the whole list; only in a small fleet
+	Enrolled int `json:"enrolled"` // how many hosts there are; 0 for a caller who may not see them
+	// A hash of the full host list, from Hosts.Version. Set only in fleets of up to SmallFleet hosts.
+	Version statement.Hash `json:"version,omitzero"`
 
 	Changed  []statement.HostName `json:"changed,omitempty"` // the hosts that changed after HostSearch.Since
 	Position LogPosition          `json:"position"`          // where in the audit log the next search for changes should start
 }
 
-// Version is a hash that changes whenever a proof in the list does.
+// Version returns a hash of all signed messages in the host list: enrolments, key changes and removals. It shows
+// whether the list has changed.
 func (h Hosts) Version() statement.Hash {
 	proofs := slices.Clone(h.Removed)
 	for _, host := range h.Hosts {

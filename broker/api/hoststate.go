@@ -23,8 +23,8 @@ import (
 // SilentAfter is how long a host's state stays valid after the last line that the host sent.
 const SilentAfter = 7 * time.Second
 
-// HostStates answers GET /v1/host-states, sorted by name. It leaves out hosts that may be unable to send a state: those
-// that run 0.1.0 or 0.2.0, and those that may be connected to a broker of these releases.
+// HostStates is the response to GET /v1/host-states, sorted by host name. Releases 0.1.0 and 0.2.0 do not support host
+// states. So the list omits hosts that run those releases, and hosts whose broker may be that old.
 type HostStates struct {
 	Hosts []HostStateView `json:"hosts"`
 }
@@ -32,7 +32,8 @@ type HostStates struct {
 // HostStateView is the newest state that any broker has of a host.
 type HostStateView struct {
 	Host statement.HostName `json:"host"`
-	// Silent means that no broker has a recent state. State is then the last known one, and its first finding says so.
+	// Silent means that the host has not sent its state to any broker recently. The State field is then the last known
+	// state, with a finding about the silence added at the front.
 	Silent bool            `json:"silent,omitzero"`
 	State  hoststate.State `json:"state"`
 }
@@ -42,7 +43,8 @@ type PeerHostStates struct {
 	Hosts []HeardState `json:"hosts"`
 }
 
-// HeardState is a host's state with its age, so that the clocks of brokers need not agree.
+// HeardState is a host's state as one broker passes it to another. It has an age instead of a timestamp, so that the
+// two brokers' clocks need not agree.
 type HeardState struct {
 	Host      statement.HostName `json:"host"`
 	AgeMillis int64              `json:"age_ms"` // time since the host last confirmed this state
@@ -56,8 +58,10 @@ type HostRefusal struct {
 	Next string             `json:"next"` // what root should do on the host to fix the problem
 }
 
-// HostStates returns the whole state of one host. If host is empty, it returns the states of all hosts, but only with
-// the findings that cause refusals or name an identity provider. Brokers before 0.3.0 refuse with broker.Missing.
+// HostStates returns the full state of one host. If host is empty, it returns a short state for every host. A short
+// state has only the findings that make the host refuse access, or that name an identity provider.
+//
+// Brokers before 0.3.0 return an error of kind broker.Missing.
 func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
 	if host == "" {
 		return c.HostStatesOf(ctx)
@@ -65,8 +69,8 @@ func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]Hos
 	return c.HostStatesOf(ctx, host)
 }
 
-// HostStatesOf is like HostStates for any number of hosts; no names means all hosts. Given several names, it skips
-// unknown ones.
+// HostStatesOf is like HostStates, but takes any number of host names. With no names, it returns the states of all
+// hosts. With two or more, unknown names are skipped.
 func (c *Client) HostStatesOf(ctx context.Context, hosts ...statement.HostName) ([]HostStateView, error) {
 	if len(hosts) <= 1 {
 		return c.hostStates(ctx, hosts)
@@ -116,8 +120,8 @@ const (
 	maxHostsQuery = 4000
 )
 
-// HostStates asks a broker for the whole states of some hosts. Without names it returns the states of all hosts, but
-// only with the findings that cause refusals or name an identity provider.
+// HostStates asks another broker for the full states of the given hosts. If none are given, it gets a short state for
+// every host. A short state has only the findings that make the host refuse access, or that name an identity provider.
 func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []statement.HostName) ([]HeardState, error) {
 	path := "/v1/peer/host-states"
 	if len(hosts) > 0 {

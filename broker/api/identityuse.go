@@ -12,8 +12,9 @@ type IdentityUse struct {
 	InUse bool `json:"in_use"`
 }
 
-// ClaimIdentity reports whether any broker has an open stream with this host's identity, and makes the brokers close
-// such streams. It fails if no broker answers.
+// ClaimIdentity reports whether another machine, such as a clone of this host, seems to be using this host's identity
+// key. It asks all brokers whether they have an open watch stream for that key, and makes them close any such stream.
+// It fails if no broker answers.
 func (c *Client) ClaimIdentity(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -25,7 +26,8 @@ func (c *Client) ClaimIdentity(ctx context.Context) (bool, error) {
 		asked.Go(func() {
 			response, err := c.send(ctx, address, http.MethodPost, "/v1/identity-use", nil)
 			if errs[i] = err; err == nil {
-				_ = readAnswer(response, &answers[i]) // brokers of 0.1.0 refuse, which means "not in use"
+				// An error counts as "not in use", because brokers that run 0.1.0 refuse this request.
+				_ = readAnswer(response, &answers[i])
 			}
 		})
 	}

@@ -16,13 +16,14 @@ type Login struct {
 	Policy statement.PolicyRef `json:"policy"`
 
 	Refusal  HostRefusal `json:"refusal,omitzero"`  // why the host would refuse a login under this role now
-	Restored bool        `json:"restored,omitzero"` // the grant is from before the newest restore, and so has ended
+	Restored bool        `json:"restored,omitzero"` // the grant has ended because the brokers were since restored from a backup
 
 	// Hash of the host's SSH keys (HashOfKeys); set once the host has reported new keys.
 	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"`
 }
 
-// HashOfKeys hashes a host's SSH keys. A client whose stored keys have a different hash fetches the host again.
+// HashOfKeys hashes a host's SSH host keys. A client compares this hash with that of the keys it has stored, and
+// fetches the host's keys again if they differ.
 func HashOfKeys(keys []statement.Key) statement.Hash {
 	var lines []byte
 	for _, key := range keys {
@@ -31,11 +32,13 @@ func HashOfKeys(keys []statement.Key) statement.Hash {
 	return statement.HashOf(lines)
 }
 
-// Login fetches the status of a grant on one of its hosts, just before an SSH login. ssh is waiting, so Login tries
-// each broker only once and needs no signature.
+// Login fetches the status of a grant on one of its hosts, just before an SSH login. To avoid delaying ssh, it tries
+// each broker only once, and needs no signature.
 //
-// The full hash of the grant's request serves as the credential instead. An ID contains only half of that hash, so only
-// someone who has seen the grant proof knows it. Brokers that run 0.2.0 refuse with broker.Missing.
+// The caller is authorised by knowing the full hash of the grant's request. Only someone who has seen the grant proof
+// knows that hash, because request and grant IDs contain only half of it.
+//
+// Brokers that run 0.2.0 return an error of kind broker.Missing.
 func (c *Client) Login(ctx context.Context, request statement.Hash, host statement.HostName) (Login, error) {
 	var answer Login
 	err := c.tryAll(ctx, http.MethodGet, "/v1/login/"+request.String()+"/"+string(host), nil, &answer)

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns one page of the event indexes that a lookup needs, starting at the given index. An empty page marks
-// the end.
+// EventsFor asks a broker which audit log events must be read to answer a query. It returns one page of their indexes,
+// starting at the given index. An empty page marks the end.
 func (c *Client) EventsFor(ctx context.Context, l summary.Lookup, from uint64) ([]uint64, error) {
 	var answer Indexes
 	person := base64.RawURLEncoding.EncodeToString([]byte(l.Person)) // names can contain "+", and queries must not use escapes

@@ -24,9 +24,11 @@ func (c *Client) ReadyAddress(ctx context.Context) (ready string, err error) {
 	return ready, err
 }
 
-// PutLetter creates a join code's mailbox on a broker, and stores the letter in it: an encrypted message for whoever
-// uses the code. The caller must be an operator or a steward. Calling it again replaces the letter, and keeps any
-// reply. If the code is for a host, the broker erases the letter when the host replies.
+// PutLetter leaves an encrypted message, the letter, on a broker for whoever uses a join code. It creates the code's
+// mailbox there if necessary. The caller must be an operator or a steward.
+//
+// A second call replaces the letter, and keeps any reply. If the code is for a host, the broker erases the letter when
+// the host replies.
 func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte) error {
 	path := fmt.Sprintf("%s?expires=%d", mailboxPath(line.Mailbox()), line.Expires)
 	if line.Kind == invite.Host {
@@ -70,7 +72,8 @@ func (c *Client) SealedReply(ctx context.Context, id statement.Hash, sealed []by
 
 func mailboxPath(id statement.Hash) string { return "/v1/mailboxes/" + id.String() }
 
-// only returns a client that calls one address. The brokers' keys stay pinned.
+// only returns a copy of the client that calls just the given address. It checks the server's key as the original
+// client does.
 func (c *Client) only(address string) *Client {
 	one := *c
 	one.addresses = []string{address}

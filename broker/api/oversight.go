@@ -47,8 +47,9 @@ func (c *Client) Eligibilities(ctx context.Context, role statement.RoleName) (El
 
 // Indexes lists events of the audit log by their index.
 type Indexes struct {
-	Indexes []uint64 `json:"indexes"`        // in ascending order
-	First   uint64   `json:"first,omitzero"` // Events before First are archived, and are listed only if later events need them.
+	Indexes []uint64 `json:"indexes"` // in ascending order
+	// The index of the first event that is not archived. Older events are listed only if later events depend on them.
+	First uint64 `json:"first,omitzero"`
 }
 
 // EventsOf returns one page of the indexes of events by or about a user, starting at the given index. An empty page
@@ -66,8 +67,9 @@ type Delivery struct {
 	Since  statement.Time `json:"since"`  // when the destination was added; nothing older is sent
 	Epoch  uint64         `json:"epoch"`  // the epoch that the cursor belongs to
 	Events uint64         `json:"events"` // how many events have been handled
-	Alerts int            `json:"alerts"` // Of the alerts that follow the last handled event, how many have been handled.
-	// If the next event is a batch of reports, how many of them have been handled.
+	// How many of the alerts that were raised since the last handled event have been handled too.
+	Alerts int `json:"alerts"`
+	// An event can be a batch of host reports. Reports is how many reports of the next event have already been handled.
 	Reports int    `json:"reports,omitzero" since:"6"`
 	Changes uint64 `json:"changes"`
 
@@ -81,23 +83,26 @@ type Delivery struct {
 	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the most recent of the lost messages
 
 	Ahead *Ahead `json:"ahead,omitzero" since:"6"`
-	// Fallback approvers are notified once a request has waited long enough. That has been done up to this time.
+	// The time up to which reminders have been sent to fallback approvers, who are notified once a request has waited
+	// long enough.
 	Reminded statement.Time `json:"reminded,omitzero" since:"6"`
 
-	Checksum string `json:"checksum,omitzero" since:"8"` // hash of the destination's URL and filter, to compare brokers
+	// A hash of the destination's URL and filter, which shows whether all brokers have the same settings for it.
+	Checksum string `json:"checksum,omitzero" since:"8"`
 }
 
-// Ahead records which messages beyond the delivery cursor have already been sent. Messages can go out of order, but the
-// cursor cannot move past the oldest unsent message. Brokers that run 0.2.0 do not receive this field, so they send
-// those messages again.
+// Ahead records the notifications that were sent out of order. The cursor in Delivery cannot record those, because it
+// stops at the oldest unsent notification. Brokers that run 0.2.0 do not get this data, so they send those
+// notifications again.
 type Ahead struct {
 	Critical Position `json:"critical"` // the position just before the first unsent critical alert
-	// Non-critical messages up to this position were sent, except as listed in Held.
-	Read Position            `json:"read"`
-	Held map[string]Position `json:"held,omitempty"` // the position just before each recipient's first unsent message
+	// All non-critical notifications up to this position were sent, except to the recipients in the Held map.
+	Read Position `json:"read"`
+	// For each recipient who is behind, the position just before their first unsent notification.
+	Held map[string]Position `json:"held,omitempty"`
 
-	// Recipients describes the settings that divide messages among the recipients in Held. If those settings change in
-	// broker.yaml, the whole Ahead is ignored.
+	// Recipients records the settings in broker.yaml that decide which recipient gets which notification. If those
+	// settings change, this whole struct is ignored.
 	Recipients string `json:"recipients"`
 }
 

@@ -27,8 +27,9 @@ const (
 	peerIdle          = 32 // how many idle connections are kept to each broker
 )
 
-// Peers calls other brokers over HTTP. It accepts only the identity key that policy lists for each, and shows this
-// broker's own. It is safe for concurrent use and keeps connections open until Close.
+// Peers is the HTTP client with which a broker calls other brokers. In TLS, it presents this broker's identity key, and
+// requires the other broker to have the key that the policy lists for it. It is safe for concurrent use, and keeps
+// connections open until Close.
 type Peers struct {
 	own *tls.Certificate
 
@@ -55,7 +56,8 @@ func (p *Peers) Sum(ctx context.Context, leader policy.Broker, events uint64) (s
 	return answer.Sum, err
 }
 
-// Events asks any broker for events from index on. The caller must check them against the leader's Sum.
+// Events fetches a batch of events from another broker, starting at the given index. That broker need not be the
+// leader, so the caller must verify the events against the leader's hash, from Peers.Sum.
 func (p *Peers) Events(ctx context.Context, from policy.Broker, index uint64) ([][]byte, error) {
 	var answer PeerEvents
 	err := p.get(ctx, from, "/v1/peer/events?from="+strconv.FormatUint(index, 10), &answer)
@@ -70,8 +72,8 @@ func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
 	return answer, err
 }
 
-// FetchProviderKeys asks the leader to fetch an identity provider's keys and write them to the audit log. The issued
-// argument is the issue time of the token that needs the keys.
+// FetchProviderKeys asks the leader to fetch an identity provider's signing keys and write them to the audit log, so
+// that a token can be verified. The "issued" argument is the time at which that token was issued.
 func (p *Peers) FetchProviderKeys(ctx context.Context, leader policy.Broker, issuer statement.IssuerName,
 	issued statement.Time) error {
 	err := p.get(ctx, leader, fmt.Sprintf("/v1/peer/keys/%s?issued=%d", issuer, int64(issued)), &struct{}{})

@@ -60,7 +60,7 @@ func Tunnel(ctx context.Context, connect dialFunc, proxy *url.URL, address strin
 		return proxyError{fmt.Errorf("proxy %s: %w", proxy.Host, cmp.Or(ctx.Err(), err)), hint}
 	}
 
-	// net accepts "http" and "https" as port names, which gives the default port.
+	// If the URL has no port, use its scheme as the port. Package net resolves "http" to 80 and "https" to 443.
 	conn, err := connect(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), proxy.Scheme)))
 	if err != nil {
 		return nil, failed(proxyHint, err)

@@ -28,8 +28,8 @@ type Reader struct {
 	Now        func() statement.Time
 	Random     io.Reader
 
-	// After, if set, is the Reader that signs instead of this one from the time Until on. It lets a long command
-	// continue after its session has expired.
+	// Once the clock reaches r.Until, requests are signed by r.After instead, if that is not nil. This lets a
+	// long-running command continue after its session has expired.
 	After *Reader
 	Until statement.Time
 }

@@ -13,17 +13,18 @@ type Who string
 
 // The kinds of callers. Users authenticate with a signed read request. The zero value admits nobody.
 const (
-	Nobody                   Who = ""
-	Anyone                   Who = "anyone"           // the answer is public, or the body is signed
-	Person                   Who = "person"           // a user or workload identity, by a listed key or SSO
+	Nobody Who = ""
+	// No authentication, because the response is public or the request body is signed.
+	Anyone                   Who = "anyone"
+	Person                   Who = "person"           // a user or workload identity, authenticated by a key in the policy or by SSO
 	PersonConcerned          Who = "person concerned" // a user, who sees only what concerns them
-	PersonOrHost             Who = "person or host"   // a user, or an enrolled host by its TLS key
+	PersonOrHost             Who = "person or host"   // a user, or an enrolled host authenticated by its TLS key
 	OperatorOrAuditor        Who = "operator or auditor"
 	OperatorAuditorOrHost    Who = "operator, auditor or host" // an enrolled host is identified by its TLS key
-	Broker                   Who = "broker"                    // another broker of the current policy, by its TLS key
+	Broker                   Who = "broker"                    // another broker in the current policy, authenticated by its TLS key
 	OperatorAuditorOrSteward Who = "operator, auditor or steward"
-	KeyHolder                Who = "key holder" // anybody with a TLS key, who learns only about that key
-	Host                     Who = "host"       // an enrolled host by its TLS key
+	KeyHolder                Who = "key holder" // any caller with a TLS client key; the response is only about that key
+	Host                     Who = "host"       // an enrolled host, authenticated by its TLS key
 	OperatorOrSteward        Who = "operator or steward"
 )
 
@@ -185,7 +186,8 @@ func Routes() []Route {
 	}
 }
 
-// Headers that authenticate a read request. Each is base64 of a JSON proof.
+// The HTTP headers that authenticate a user's read request. Each holds a signed message (statement.Proof) as
+// base64-encoded JSON.
 const (
 	HeaderProof   = "PIM-Proof"   // a statement.Read, signed with the user's key or a session key
 	HeaderSession = "PIM-Session" // the signed message that authorises the session key, if one is used

@@ -23,7 +23,8 @@ import (
 // takes a Handover, with the join code's password in HeaderPassword. A broker that has a policy answers only the GET.
 const SetupPath = "/v1/setup"
 
-// HeaderPassword carries invite.Line.Password.
+// HeaderPassword is the HTTP header for the password that proves that the caller has the broker's join code; see
+// invite.Line.Password.
 const HeaderPassword = "PIM-Password"
 
 // Setup describes a broker's identity and how far its setup has got.
@@ -37,18 +38,19 @@ type Setup struct {
 	Verifier   statement.Hash `json:"verifier,omitzero"`
 	Now        statement.Time `json:"now,omitzero" since:"8"` // the broker's clock; set until the broker has a policy
 	Deployment statement.Hash `json:"deployment,omitzero"`    // set once the broker has a policy
-	// The disk ID that an operator adds to the cluster; set once the broker has a policy.
+	// The random ID of the broker's storage, which an operator needs to add the broker to the cluster. It is set once
+	// the broker has a policy.
 	Disk statement.Disk `json:"disk,omitzero"`
 }
 
-// Handover gives a waiting broker its first policy.
+// Handover is the body of the request that gives a new broker its first policy.
 type Handover struct {
 	Policies []statement.Proof `json:"policies"` // all revisions from the first up to a revision that lists the broker
 	Join     bool              `json:"join"`     // true to join an existing cluster, false to start a new cluster
 }
 
-// InvitedBroker is the broker that printed a join code. It has proved that it holds the identity key that the code
-// pins.
+// InvitedBroker is a new broker that was contacted with the join code that it printed. The broker has proved that it
+// holds the identity key that belongs to that code.
 type InvitedBroker struct {
 	Setup
 	line invite.Line

@@ -14,7 +14,8 @@ type BlockedSubjects struct {
 
 // BlockedSubject is an SSO subject or workload identity whose tokens the brokers refuse.
 type BlockedSubject struct {
-	Of      statement.Person     `json:"of"` // Of, Issuer and Subject are as in statement.SubjectBlock
+	// The blocked workload identity. If Subject is set, this is only a display name for that SSO subject.
+	Of      statement.Person     `json:"of"`
 	Issuer  statement.IssuerName `json:"issuer,omitzero"`
 	Subject string               `json:"subject,omitzero"`
 	By      statement.Person     `json:"by"`
@@ -31,7 +32,7 @@ type SeenSubjects struct {
 type SeenSubject struct {
 	Issuer  statement.IssuerName `json:"issuer"`
 	Subject string               `json:"subject"`
-	At      statement.Time       `json:"at"` // the time of the subject's latest signed message
+	At      statement.Time       `json:"at"` // when this SSO identity last signed a message
 }
 
 // BlockedSubjects returns the blocked SSO subjects and workload identities.

@@ -29,15 +29,18 @@ const (
 // message.
 const commonName = "pim-ssh"
 
-// SelfSigned wraps an ed25519 identity key in a certificate for TLS. The other side trusts only the key, which it has
-// pinned from the policy or the enrolment, so the certificate never expires and its name means nothing.
+// SelfSigned wraps an ed25519 identity key in a self-signed TLS certificate. The other side only compares the public
+// key with the key that it knows from the policy or the host's enrolment. So the certificate never expires, and the
+// name in it does not matter.
 func SelfSigned(random io.Reader, identity ed25519.PrivateKey) (tls.Certificate, error) {
 	return certificate(random, identity, identity)
 }
 
-// hostCertificate is like SelfSigned, but for a host's identity key, which is only allowed to sign TLS handshakes. A
-// throwaway key signs the certificate instead. That works because no broker, of any release, checks that signature.
-// Brokers only read the public key, and the handshake proves that the host has the private key.
+// hostCertificate wraps a host's identity key in a TLS certificate. The identity key is not allowed to sign
+// certificates, only TLS handshakes, so a throwaway key signs the certificate.
+//
+// That works because no broker, of any release, checks the certificate's signature. Brokers only read the public key,
+// and the handshake proves that the host has the private key.
 func hostCertificate(identity crypto.Signer) (tls.Certificate, error) {
 	_, issuer, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -60,7 +63,8 @@ func certificate(random io.Reader, identity, issuer crypto.Signer) (tls.Certific
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: identity}, nil
 }
 
-// PeerKey returns the key that the other side of the connection has proved, and whether there is one.
+// PeerKey returns the public key with which the other side authenticated in the TLS handshake. It returns false if
+// there is no key, or if the key's type is not supported.
 func PeerKey(state tls.ConnectionState) (statement.Key, bool) {
 	if len(state.PeerCertificates) == 0 {
 		return "", false
@@ -72,8 +76,8 @@ func PeerKey(state tls.ConnectionState) (statement.Key, bool) {
 	return key, true
 }
 
-// ClientTLS returns the configuration for connecting to a broker, which must have one of the pinned keys and speak the
-// protocol. own is the client certificate; it is nil for users.
+// ClientTLS returns the TLS configuration for connecting to a broker. The broker must agree to the given ALPN protocol,
+// and its public key must be in the pins list. The "own" argument is the client certificate, which is nil for users.
 func ClientTLS(protocol string, pins []statement.Key, own *tls.Certificate) *tls.Config {
 	config := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -118,8 +122,9 @@ func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config 
 		NextProtos:   []string{ProtocolHTTP, ProtocolRaft},
 		Certificates: []tls.Certificate{own},
 		ClientAuth:   tls.RequestClientCert,
-		// Disable TLS session resumption. With a session ticket, a host's network process (pim-uplink) could
-		// authenticate without asking the agent to sign. Resumption would only save the cost of the signatures anyway.
+		// Disable TLS session resumption, so that every connection from a host needs a signature from the host's agent.
+		// With a session ticket, the host's network process (pim-uplink) could authenticate on its own. Little is lost,
+		// because resumption would only save the cost of the signatures.
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			switch state.NegotiatedProtocol {

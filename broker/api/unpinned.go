@@ -40,8 +40,9 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 	}
 }
 
-// UnverifiedPoliciesAt is UnverifiedPolicies for a caller that has no policy yet, and knows only one address. For
-// proxy, see Config.Proxy. The revisions may be packed.
+// UnverifiedPoliciesAt is like Client.UnverifiedPolicies, for a caller that has no policy yet and knows only one broker
+// address. The proxy argument works like Config.Proxy. The revisions may be returned as deltas; see
+// Client.PackedPolicies.
 func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, after uint64) ([]statement.Proof, error) {
 	c, err := NewClient(Config{Proxy: proxy,
 		Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{"": {Address: address}}}})
@@ -51,15 +52,18 @@ func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, after uint
 	unpinned := c.unpinned()
 	defer unpinned.Close()
 	answer, err := unpinned.PackedPolicies(ctx, after)
-	if unavailable(err) { // the usual hint names PIM_SSH_BROKER, which does not apply to join codes
+	// Replace the usual hint, which suggests setting PIM_SSH_BROKER. That variable has no effect on a join code's
+	// address.
+	if unavailable(err) {
 		hint := cmp.Or(RouteHint(err), "check that this machine can reach "+address+", or set PIM_SSH_PROXY; then repeat the command")
 		return nil, broker.Refusef(broker.Unavailable, hint, "%w", err)
 	}
 	return answer.Policies, err
 }
 
-// FetchHistory returns the verified policy history up to the revision that a join code pins. It trusts neither the
-// broker nor the network. For a long history, it calls progress with the number of revisions verified so far.
+// FetchHistory downloads and verifies the policy history, up to the revision whose hash is in the join code. Thanks to
+// that hash, it need not trust the broker or the network. For a long history, it calls progress with the number of
+// revisions verified so far.
 func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions uint64)) (policy.Chain, error) {
 	return line.History(func(after uint64) ([]statement.Proof, error) {
 		if after > 0 {
@@ -75,7 +79,7 @@ func (c *Client) unpinned() *Client {
 	u.blocks = statement.Hash{}
 	u.timeout = answerTimeout
 	u.transport = c.transport.Clone()
-	u.transport.DialTLSContext = nil // a host's dialer would pin keys and present the host's own
+	u.transport.DialTLSContext = nil // Drop the dialer for hosts, which would check the broker's key and present the host's key.
 	u.transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP},
 		InsecureSkipVerify: true, SessionTicketsDisabled: true}
 	u.http = &http.Client{Transport: explainingTransport{u.transport}, CheckRedirect: c.http.CheckRedirect}

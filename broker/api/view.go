@@ -13,7 +13,8 @@ type Policies struct {
 
 	// Announced is the next revision, if it is signed but its delay has not passed yet.
 	Announced *statement.Proof `json:"announced,omitzero" since:"5"`
-	// AnnouncedFrom is when Announced takes effect. It is set only if stewards signed that revision.
+	// AnnouncedFrom is when the delayed revision in the Announced field takes effect. It is set only if stewards, and
+	// not custodians, signed that revision.
 	AnnouncedFrom statement.Time `json:"announced_from,omitzero" since:"7"`
 }
 
@@ -24,7 +25,8 @@ type Answer struct {
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   *broker.GrantID  `json:"grant"` // null if there is no grant
 
-	// Granted has the certificates that were issued in response to a request, or to a message that adds a key.
+	// Granted is the grant with its SSH certificates, if submitting the message caused any to be issued. That can
+	// happen for a request, and for a message that adds a key to a grant.
 	Granted *GrantView `json:"granted,omitzero" since:"5"`
 }
 
@@ -95,7 +97,7 @@ type RoleView struct {
 	Emergency bool `json:"emergency,omitzero"`
 	// The role is granted without approval even if the request is not signed with a security key.
 	PlainKey bool          `json:"plain_key,omitzero"`
-	Hours    *policy.Hours `json:"hours,omitzero"`     // enforced only by brokers
+	Hours    *policy.Hours `json:"hours,omitzero"`     // the role's permitted hours; enforced by brokers, not by hosts
 	Networks []string      `json:"networks,omitempty"` // enforced only by brokers
 	// An external service checks each request first. Only brokers enforce this.
 	Hook           bool               `json:"hook,omitzero"`
@@ -106,8 +108,8 @@ type RoleView struct {
 	EligibleUntil statement.Time `json:"eligible_until,omitzero"`
 }
 
-// BudgetView says how much grant time a user may have for a role in any period of length Per, and how much they have
-// used.
+// BudgetView describes a user's time budget for a role, such as 10 hours (Time) in any 7 days (Per), and how much of it
+// they have used.
 type BudgetView struct {
 	Time statement.Seconds `json:"time"`
 	Per  statement.Seconds `json:"per"`
@@ -137,7 +139,7 @@ type RequestView struct {
 	ID        broker.RequestID     `json:"id"`
 	Role      statement.RoleName   `json:"role"`
 	Scope     []statement.HostName `json:"scope"`
-	Labels    map[string]string    `json:"labels,omitempty"` // set instead of Scope for a request by label
+	Labels    map[string]string    `json:"labels,omitempty"` // set if the request selects hosts by label; Scope is then empty
 	Person    statement.Person     `json:"person"`
 	State     State                `json:"state"`
 	Reason    string               `json:"reason"`
@@ -150,7 +152,8 @@ type RequestView struct {
 	Grant     *broker.GrantID      `json:"grant"` // null until approved
 	Dossier   broker.Dossier       `json:"dossier"`
 
-	// Only brokers know the following fields. They are omitted when unset.
+	// The following fields are known only to brokers, and cannot be derived from the signed messages. They are omitted
+	// when unset.
 	Judged        broker.ProposerChecks `json:"judged,omitzero"` // checks made by the broker that accepted the request
 	MoreApprovals int                   `json:"more,omitzero"`   // additional approvals that a hook requires
 	Budget        *BudgetView           `json:"budget,omitzero"` // the requester's budget, if the role has one
@@ -161,7 +164,7 @@ type RequestView struct {
 	// grants to compare with (ten by default).
 	Unusual bool `json:"unusual,omitzero"`
 
-	// Too few of the approvers in Needs have a key that is not blocked.
+	// The request cannot get its missing approvals, because too many of the approvers have had all their keys blocked.
 	ApproversBlocked bool `json:"approvers_blocked,omitzero" since:"9"`
 }
 
@@ -184,11 +187,14 @@ type EntryView struct {
 	Host   statement.HostName `json:"host"`
 	At     statement.Time     `json:"at"`
 	Report statement.Proof    `json:"report"`
-	Left   *statement.Proof   `json:"left"`           // null until the host reports the end
-	More   int                `json:"more,omitzero"`  // how many later sessions are only in the audit log
-	Drill  string             `json:"drill,omitzero"` // the drill's id (d-N), if the session belongs to an announced drill
+	Left   *statement.Proof   `json:"left"` // null until the host reports the end
+	// How many later sessions on this host are not listed, because it has too many unreviewed ones. The audit log has
+	// them all.
+	More  int    `json:"more,omitzero"`
+	Drill string `json:"drill,omitzero"` // the drill's id (d-N), if the session belongs to an announced drill
 
-	// LeftArchived says that the session is over, but that only the archive has the report of its end.
+	// LeftArchived means that the session has ended, but the Left field is null because the host's report of the end
+	// has been moved to the archive.
 	LeftArchived bool `json:"left_archived,omitzero" since:"7"`
 }
 
@@ -199,7 +205,7 @@ type BlockedKeys struct {
 
 // Activity answers GET /v1/activity/{id}.
 type Activity struct {
-	Reports []statement.Proof `json:"reports"`        // statement.Report.Each yields the reports in a batch
+	Reports []statement.Proof `json:"reports"`        // the hosts' signed reports; use statement.Report.Each to unpack batches
 	After   uint64            `json:"after,omitzero"` // if set, request the next page after this index
 	// The request is older than the first event that this broker still holds.
 	Archived bool `json:"archived,omitzero" since:"6"`
@@ -209,20 +215,20 @@ type Activity struct {
 type Unready struct {
 	Observing []statement.HostName `json:"observing"`
 	Findings  []statement.HostName `json:"findings"` // enforcing hosts that have findings
-	// Refusing lists the hosts that would refuse the grant. Clients that do not support rules version 6 get them in
-	// Findings instead.
+	// Refusing lists the hosts that would refuse the grant. For clients older than rules version 6, the broker lists
+	// these hosts in the Findings field instead.
 	Refusing []HostRefusal `json:"refusing,omitempty"`
 	// FailingDisks lists the hosts whose disk is full, read-only or hung. That does not make them refuse the grant.
 	FailingDisks []HostRefusal `json:"failing_disks,omitempty" since:"7"`
 }
 
-// Renewals answers GET /v1/renewals with the requests to renew an eligibility that no policy revision has dealt with
-// yet, the oldest first.
+// Renewals is the response to GET /v1/renewals. It lists users' open requests to stay eligible for a role, oldest
+// first. A request stays open until a policy revision deals with it.
 type Renewals struct {
 	Renewals []broker.Renewal `json:"renewals"`
 }
 
-// Need is a missing part of the quorum: Count more approvals by the users in From.
+// Need describes approvals that a request still lacks: how many (Count), and who can give them (From).
 type Need = broker.Need
 
 // DecisionView is one decision that was filed.
@@ -254,13 +260,13 @@ type GrantView struct {
 	EndedBy      statement.Person     `json:"ended_by,omitzero"`     // the user who returned or revoked the grant, if any
 	Certificates []CertificateView    `json:"certificates,omitzero"` // for the holder of a live grant only
 	Groups       []policy.UnixGroup   `json:"groups,omitempty"`      // Unix groups that the holder gets on the hosts
-	// The hosts that have reported the grant's end, and what they terminated.
+	// The hosts that have reported the grant's end, each with the number of sessions and processes that it terminated.
 	EndedOn []broker.EndedOn `json:"ended_on,omitempty"`
 	Dossier broker.Dossier   `json:"dossier"`
 }
 
-// CertificateView is an SSH certificate that the broker signed for this response. Serial is the index of the event that
-// allowed it.
+// CertificateView is an SSH certificate that the broker signed for this response. Its serial number is the audit log
+// index of the event that authorised the certificate.
 type CertificateView struct {
 	Key         statement.Key `json:"key"`
 	Serial      uint64        `json:"serial"`
@@ -275,8 +281,8 @@ type Hosts struct {
 	// Dropped is set only for the query ?dropped=NAME, and the other fields are then empty. It is the identity key of
 	// the host with that name that was dropped from its pool.
 	Dropped statement.Key `json:"dropped,omitzero"`
-	// More says that ?after=NAME returns another page. Removed is only on the last page. The list is paged only for
-	// callers that support rules version 6 or later.
+	// More means that another page follows, which the query ?after=NAME fetches. The Removed field is set only on the
+	// last page. Clients older than rules version 6 get the whole list at once.
 	More bool `json:"more,omitzero"`
 }
 
@@ -290,12 +296,14 @@ type HostView struct {
 	// Rekeyed is the host's signed report that its SSH host keys have changed since it enrolled.
 	Rekeyed    *statement.Proof `json:"rekeyed,omitempty"`
 	EnrolledAt statement.Time   `json:"enrolled_at"`
-	LastSeen   statement.Time   `json:"last_seen,omitzero"` // the last report or open watch this broker knows of
+	// When the host last sent a report or had an open watch stream, as far as this broker knows.
+	LastSeen statement.Time `json:"last_seen,omitzero"`
 
 	// Only operators, auditors and stewards get the next two fields, and only once the host has reported them.
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // the host is ready if this report has no items
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
-	// The host has reached its daily limit of reports until this time. Also only for operators, auditors and stewards.
+	// If the host has used up its daily quota of reports, this is when the limit lifts. Only operators, auditors and
+	// stewards get this field.
 	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
 }
 
@@ -312,7 +320,8 @@ type HostReport struct {
 	StandingPrivilege *statement.Proof   `json:"standing"`
 }
 
-// AskView answers GET /v1/asks/CODE with the host's signed report.
+// AskView is the response to GET /v1/asks/CODE. It has a host's signed report of a request that a user started there
+// with "pim-ssh sudo".
 type AskView struct {
 	Report statement.Proof `json:"report"`
 }

@@ -151,7 +151,8 @@ func (s *Stream) line() ([]byte, error) {
 	}
 }
 
-// Position is the index for the next Watch, so that no frame is missed or sent twice; nil is the beginning.
+// Position returns the index to pass to Watch when reconnecting, so that no frame is missed or sent twice. A nil index
+// means the beginning of the stream.
 func (s *Stream) Position() *uint64 { return s.after }
 
 // Close ends the stream; a Next that waits returns an error.

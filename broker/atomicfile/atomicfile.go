@@ -22,11 +22,11 @@ const (
 	tempPattern = tempPrefix + "*~"
 )
 
-// Created is a hook that gets the path of each new temporary file, before data is written to it. Only the pim-ssh
-// command sets it, at startup. When that command runs as root in a user's home, the hook makes the user the owner of
-// the file.
+// Created is a hook that is called with the path of each new temporary file, before data is written to the file.
+// WriteNoSync does not call it.
 //
-// WriteNoSync does not call the hook. The client also calls it for its lock files.
+// Only the pim-ssh command sets the hook, at startup. When that command runs as root in a user's home directory, the
+// hook makes the user the owner of the file. The command also calls the hook directly for its lock files.
 var Created = func(path string) {}
 
 // IsTemporary reports whether a file name is that of a temporary file, from a running or interrupted write.

@@ -37,7 +37,8 @@ type Signed struct {
 	Text   []byte // the complete signed note
 }
 
-// origin is the checkpoint's first line and the name of every key that may sign it.
+// origin returns the name of a deployment's audit log. The name is the first line of each checkpoint, and is also the
+// key name in every broker's signature line.
 func origin(deployment statement.Hash) string { return "pim-ssh/" + deployment.String() }
 
 const stateLine = "state "
@@ -59,7 +60,8 @@ func SignForWitnesses(c Checkpoint, epoch uint64, key ssh.Signer) ([]byte, error
 	return c.sign(origin(c.Deployment)+"/"+EpochDir(epoch), key)
 }
 
-// EpochDir returns the subdirectory of the audit log that has an epoch's checkpoint for witnesses.
+// EpochDir returns the name of the audit log's subdirectory for an epoch, the time between two restores. It holds the
+// checkpoint from SignForWitnesses.
 func EpochDir(epoch uint64) string { return fmt.Sprintf("epoch-%d", epoch) }
 
 func (c Checkpoint) sign(origin string, key ssh.Signer) ([]byte, error) {
@@ -135,7 +137,8 @@ func Open(text []byte, deployment statement.Hash, keys map[statement.BrokerName]
 			return Signed{}, fmt.Errorf("checkpoint: %w", err)
 		}
 
-		// Witnesses' signature lines may follow the broker's own. They are ignored, as C2SP's signed-note specifies.
+		// Outside services (witnesses) may have added their signatures after the broker's. Ignore those, as the C2SP
+		// signed-note format specifies.
 		own := opened.Text + "\n— " + opened.Sigs[0].Name + " " + opened.Sigs[0].Base64 + "\n"
 		others, first := strings.CutPrefix(string(text), own)
 		if !first || strings.Contains(others, "— "+opened.Sigs[0].Name+" ") || !canonical(opened.Sigs[0].Base64) {

@@ -28,9 +28,11 @@ const (
 	HintSnapshot = "if the brokers went back to a snapshot, an operator must " + HintRestore + " --despite TEXT"
 )
 
-// Extends checks that the newer tree begins with the older tree, using tiles that it verifies against the newer root.
-// ErrShrunk, ErrForked and ErrForged mean that the broker is at fault, and include the sizes. Any other error comes
-// from the source.
+// Extends checks that the newer log begins with all events of the older log. It reads hash tiles from the source, and
+// verifies them against the newer root.
+//
+// An error that wraps ErrShrunk, ErrForked or ErrForged means that the broker is at fault, and its text gives the logs'
+// sizes. Any other error is from reading the source.
 func Extends(source Source, older, newer statement.LogHead) error {
 	switch {
 	case newer.Size < older.Size:

@@ -1,7 +1,8 @@
-// Package backoff computes the growing pauses between attempts at something that keeps failing.
+// Package backoff computes exponentially growing pauses between retries, for brokers, hosts and clients. The caller
+// decides which errors are worth retrying.
 //
-// Brokers, hosts and clients all use it. It does not decide what is worth retrying, and only Sleep reads a clock, so a
-// caller with a clock of its own can wait on that.
+// Only the Sleep function uses the real clock. A caller that has its own clock can take the durations from Pauses, and
+// do the waiting itself.
 package backoff
 
 import (

@@ -1,5 +1,5 @@
-// Package bounded reads the files and the standard input that users name. Every read has a limit, so that a disk image,
-// a device or an endless pipe is refused before it fills the memory.
+// Package bounded reads user-supplied files and standard input with a size limit. If a user passes a disk image, a
+// device or an endless pipe, the read fails before it fills the memory.
 package bounded
 
 import (
@@ -13,7 +13,8 @@ import (
 const (
 	// MaxFile is the limit for settings, keys and certificates, in bytes.
 	MaxFile = 4 << 20
-	// maxSigned is the limit for a file with every revision of the policy. Release 0.4.0 wrote some hundred MB.
+	// maxSigned is the size limit for a signed policy file, which has every revision. Such files from release 0.4.0 can
+	// be hundreds of megabytes.
 	maxSigned = 1 << 30
 )
 
@@ -82,7 +83,8 @@ func ReadSigned(path string) ([]byte, error) {
 	return readRest(head, file, MaxFile)
 }
 
-// ReadKeyPair replaces tls.LoadX509KeyPair. The caller passes tls.X509KeyPair, because pim-hostd must not link TLS.
+// ReadKeyPair is like tls.LoadX509KeyPair, but limits the files' size. Pass tls.X509KeyPair as the parse function. This
+// package cannot import crypto/tls itself, because pim-hostd must not link TLS.
 func ReadKeyPair[T any](certFile, keyFile string, parse func(cert, key []byte) (T, error)) (pair T, err error) {
 	cert, err := ReadFile(certFile)
 	if err != nil {

@@ -5,8 +5,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// WithAdminRoles replaces the permanent operators and auditors by the roles operator, for erin, and auditor, for frank.
-// Each needs one of the approvers. Neither user is a steward or approves anything.
+// WithAdminRoles removes the policy's permanent operators and auditors. Instead, erin may request the role "operator"
+// and frank the role "auditor", each with one approval from the group "approvers". Neither erin nor frank is a steward
+// or an approver.
 func WithAdminRoles(doc *policy.Document) {
 	doc.V = 6
 	doc.Operators = nil

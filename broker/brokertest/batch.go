@@ -75,8 +75,8 @@ func (l *Log) InBatches() *Log {
 	return batched
 }
 
-// leadingRoutine returns as many reports from the start of events as can be merged into one batch. They must be routine
-// reports with the same host, grant and time.
+// leadingRoutine returns the host reports in the longest prefix of events that can be merged into one batch. The
+// reports must be of a kind that hosts send in batches (IsRoutine), and have the same host, grant and time.
 func leadingRoutine(events []event.Event) (reports []statement.Report) {
 	for _, e := range events[:min(len(events), statement.MaxBatch)] {
 		r := summary.Of(e).Report()

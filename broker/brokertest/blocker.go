@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// WithBlocker turns mallory, who has no rights, into a blocker.
+// WithBlocker makes mallory a blocker: a user who can block other users' keys, and has no other rights.
 func WithBlocker(doc *policy.Document) {
 	doc.V = 6
 	doc.Blockers = []statement.Person{"mallory"}

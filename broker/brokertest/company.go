@@ -153,9 +153,9 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 	c.Add(&event.GrantLapsed{Grant: g.ID})
 }
 
-// addHostsDay adds one day's events apart from the users' routine work: the hosts' shrinking lists of standing
-// privileges, a weekly emergency grant, and monthly drills. An alert about any of these does not count as a false
-// positive.
+// addHostsDay adds one day's background events. Each host reports its standing privileges, a list that shrinks over
+// time. There is also an emergency grant once a week, and a drill once a month. Tests do not count alerts about these
+// events as false positives.
 func (c *Company) addHostsDay(midnight statement.Time, day int) {
 	c.Now = midnight + 3*3600
 	for team := range teams {

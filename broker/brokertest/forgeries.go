@@ -11,11 +11,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Part says which part of a HostStory is forged. A verifier that checks a part must also catch forgeries in all earlier
-// parts.
+// Part says which part of a HostStory is forged, such as the host's token or its report. Each part depends on the
+// earlier ones, so a verifier that checks one part must also catch forgeries in all earlier parts.
 type Part int
 
-// The parts, in the order in which they are verified.
+// The parts of a HostStory that can be forged, in the order in which a verifier checks them.
 const (
 	PartToken     Part = iota // no operator or pool signed the host's token
 	PartProvider              // the cloud provider did not sign the instance's identity in the host's token
@@ -39,8 +39,10 @@ type HostStory struct {
 }
 
 // CheckForgeries tests a verifier with a table of genuine and forged HostStory values. The accepts function runs the
-// verifier, and must return true only for the genuine ones. The last argument is the last Part that this verifier
-// checks, and forgeries of later parts are skipped.
+// verifier, and must return true only for the genuine ones.
+//
+// The argument named "last" says how far this verifier checks. For example, with PartEnrolment, the cases for
+// PartReport and PartGrant are skipped.
 func CheckForgeries(t *testing.T, last Part, accepts func(*testing.T, *HostStory) bool) {
 	t.Helper()
 	for _, forgery := range forgeries {

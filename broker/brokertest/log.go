@@ -46,7 +46,8 @@ func Unsigned(body statement.Body) statement.Proof {
 	return statement.Proof{Payload: payload, Signatures: noSignature}
 }
 
-// Ask adds a request for an hour, and returns the grant that it would become.
+// Ask logs a request for one hour of access. It returns the resulting grant, which is not logged until the caller
+// passes it to Open.
 func (l *Log) Ask(person statement.Person, role statement.RoleName, host statement.HostName,
 	source, why string) broker.Grant {
 	l.asked++

@@ -18,13 +18,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ErrTaken means that a file of an unfinished period already exists, and differs from what the audit log gives.
+// ErrTaken means that a new period cannot be written, because the archive already has one of its files, with content
+// that does not match the audit log.
 var ErrTaken = errors.New("the file already exists with different content")
 
-// Append archives the events up to size as a new period. size must come from Ends, and the audit log must be verified
-// and begin with the events already archived. Each file is verified against the checkpoint before it is written, and
-// read back afterwards. If another writer closes the period first, the archive keeps that writer's period, which may
-// end elsewhere.
+// Append copies events into the archive as a new period, which ends at the given log size. The size must be one of
+// Ends.Sizes. The audit log must have been verified, and must begin with the events that are already archived.
+//
+// Each file is verified against the checkpoint before it is written, and read back afterwards. If a concurrent writer
+// finishes first, the archive keeps that writer's period, which may end at a different event.
 func (a *Archive) Append(ctx context.Context, auditLog audit.Source, signed audit.Signed, size uint64) error {
 	w, p, err := a.begin(auditLog, signed, size, false)
 	if err != nil {
@@ -68,7 +70,8 @@ type writer struct {
 	sums     sums
 }
 
-// copy copies a period's bundles and tiles into the archive, and calls take with each event as it was read back.
+// copy copies a period's event bundles and hash tiles into the archive. It then reads them back, and passes each stored
+// event to the take function.
 func (w writer) copy(ctx context.Context, p Period, take func(leaf []byte) error) error {
 	for paths := range slices.Chunk(p.auditLogFiles(), atOnce) {
 		if err := w.copySome(ctx, paths, take); err != nil {

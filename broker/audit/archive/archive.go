@@ -35,14 +35,16 @@ func limitOf(name string) int {
 	return audit.Width * len(statement.Hash{})
 }
 
-// Archive holds the periods that an archive location had when it was opened. Only its Source is safe for concurrent
-// use.
+// Archive is an opened archive of the audit log. It lists the periods that existed when it was opened. It is not safe
+// for concurrent use, but the function that its Source method returns is.
 type Archive struct {
 	place   store.Place
 	chain   policy.Chain
-	periods []Period          // oldest first; without gaps unless Open returned Damage
-	links   map[int]*links    // cache of linksOf, by period number
-	kept    map[uint64][]byte // events that survive in the snapshots of lost periods, by index; filled along with the links cache
+	periods []Period       // oldest first; none is missing unless Open returned an error
+	links   map[int]*links // cache of linksOf, by period number
+	// The events of lost periods that survive as copies in those periods' snapshots, by log index. linksOfLost fills
+	// this map.
+	kept map[uint64][]byte
 }
 
 // Damage is an error that lists the files of an archive that are altered, truncated or missing.
@@ -68,8 +70,9 @@ func (d Damage) orNil() error {
 
 var errMissing = errors.New("it is missing")
 
-// faultIn turns an error about an archive file into a Fault. It replaces fs.ErrNotExist, which callers of an
-// audit.Source would take to mean that the audit log has no such file, and not that the archive is damaged.
+// faultIn turns an error about an archive file into a Fault. It hides fs.ErrNotExist, because a file missing from the
+// archive is damage. Callers of an audit.Source would take that error to mean that the audit log simply has no such
+// file.
 func faultIn(name string, err error) *tiles.Fault {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errMissing
@@ -77,8 +80,9 @@ func faultIn(name string, err error) *tiles.Fault {
 	return &tiles.Fault{Where: name, Index: tiles.NoIndex, Why: err.Error(), Err: err}
 }
 
-// Open reads and verifies the manifests. If the error is Damage, the Archive has the intact periods and may only be
-// used for Verify.
+// Open opens an archive, and reads and verifies the manifest of each period. If some manifests are missing or altered,
+// it returns an error of type Damage together with an Archive of the intact periods. Use such an Archive only to call
+// Verify.
 func Open(ctx context.Context, at store.Place, chain policy.Chain) (*Archive, error) {
 	numbers, err := listManifests(ctx, at)
 	if err != nil {
@@ -88,7 +92,7 @@ func Open(ctx context.Context, at store.Place, chain policy.Chain) (*Archive, er
 	texts := make([][]byte, len(numbers))
 	err = forEach(len(numbers), func(i int) (err error) {
 		if texts[i], err = at.Read(ctx, ManifestName(numbers[i]), maxManifest); errors.Is(err, store.ErrTooLarge) {
-			return nil // the manifest fails to parse below, and is reported as damage
+			return nil // Continue. The oversized manifest fails to parse below, and is then reported as damaged.
 		}
 		return err
 	})
@@ -173,7 +177,8 @@ func (a *Archive) Around(at statement.Time) (before, first Period) {
 	return before, Period{}
 }
 
-// CheckHas returns Damage unless the archive has all the events that the brokers have dropped.
+// CheckHas checks that the archive has all the events that the brokers have deleted, given their number. If not, it
+// returns an error of type Damage.
 func (a *Archive) CheckHas(dropped uint64) error {
 	if newest := a.Newest(); newest.Size < dropped {
 		return Damage{faultIn(ManifestName(newest.Number+1), fmt.Errorf("%w: the archive has %d events, but brokers "+
@@ -189,7 +194,8 @@ func (a *Archive) CheckAgrees(auditLog audit.Source, head statement.LogHead) err
 	return audit.Extends(auditLog, a.Within(head.Size).LogHead, head)
 }
 
-// Source returns a source of the archive's bundles and full tiles. It does not verify them. Its errors are Damage.
+// Source returns a function that reads the archive's event bundles and full hash tiles, without verifying them. That
+// function's errors have the type Damage.
 func (a *Archive) Source(ctx context.Context) audit.Source {
 	files := sourceOf(a.reader(ctx))
 	return func(path string) ([]byte, error) {
@@ -202,14 +208,14 @@ func (a *Archive) Source(ctx context.Context) audit.Source {
 	}
 }
 
-// reader returns a file as it is stored.
+// reader is a function that reads a file from the archive, without decompressing it.
 type reader func(name string) ([]byte, error)
 
 func (a *Archive) reader(ctx context.Context) reader {
 	return func(name string) ([]byte, error) { return a.place.Read(ctx, name, limitOf(name)) }
 }
 
-// content reads a file and decompresses it if necessary. Its errors are Damage.
+// content reads a file and decompresses it if necessary. Any error has the type Damage, and names the file.
 func (read reader) content(name string) ([]byte, error) {
 	data, err := read(name)
 	if err == nil && strings.HasSuffix(name, tiles.GzipSuffix) {
@@ -238,8 +244,8 @@ func (a *Archive) Carryover(ctx context.Context, p Period) (*carryover.Carryover
 	return p.parseCarryover(data, p.file(carryoverFile))
 }
 
-// parseCarryover parses the period's archive snapshot. If the snapshot does not match the manifest, the file in the
-// blamed argument is reported as damaged.
+// parseCarryover parses the period's archive snapshot, and checks it against the manifest. After a mismatch, either
+// file could be the damaged one, so the "blamed" argument says which file the error names.
 func (p Period) parseCarryover(data []byte, blamed string) (*carryover.Carryover, error) {
 	c, err := carryover.Parse(data)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/event"
 )
 
-// deriver makes the derivedFiles of a period from its events.
+// deriver computes a period's archive snapshot and its two index files from the period's events.
 type deriver struct {
 	builder *carryover.Builder
 	indexer *indexer
@@ -29,7 +29,7 @@ func (d deriver) add(leaf []byte) error {
 	return d.builder.Add(leaf)
 }
 
-// finish returns the archive snapshot, and the content of each derived file by name.
+// finish returns the archive snapshot, and the contents of the snapshot file and both index files, by file name.
 func (d deriver) finish() (*carryover.Carryover, map[string][]byte, error) {
 	c, err := d.builder.Carryover()
 	if err != nil {

@@ -6,8 +6,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An archive period normally ends with the month, or after about usualSpan events. It can run longer, because it may
-// end only where a bundle of events is full and a state machine command has logged its last event.
+// An archive period normally ends with the month, or after about usualSpan events. It can run longer, because its last
+// event must meet two conditions. That event must fill a bundle of 256 events, and be the last event that its state
+// machine command logged.
 const (
 	usualSpan = 1 << 22
 	maxSpan   = 1 << 24
@@ -26,7 +27,8 @@ type Ends struct {
 // included in any period.
 func NewEnds(first uint64, latest statement.Time) *Ends { return &Ends{first: first, latest: latest} }
 
-// Add considers the next event as the end of a period.
+// Add takes the next event of the log. If a period may end after this event, Add either extends the last period in
+// s.Sizes to there, or adds a new period.
 func (s *Ends) Add(e verifylog.Event) {
 	size := e.Index + 1
 	if size%audit.Width != 0 || !e.Last || e.Head().At > s.latest {

@@ -10,18 +10,20 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// A period's index consists of two files. threadsFile has the requests that were filed in the period, and is read only
-// by queries about them. linksFile has everything else; it is small, and every query reads it.
+// A period's search index consists of two files. threadsFile indexes the requests that were filed in the period, and is
+// read only by queries about those requests. linksFile indexes everything else. It is small, and every query reads it.
 //
-// Verify rebuilds and compares both, so their content for the same events must not change without a new format. That
-// also applies to the parts of package summary that this file uses.
+// Archive.Verify rebuilds both files and compares them with the stored ones. So any change to their content requires a
+// new archive format. Beware that a change to the parts of package summary that this file uses can change the content
+// too.
 
-// thread lists one period's events about a request or a break-glass session. A late host report that belongs to neither
-// is a thread of its own, without an id.
+// thread is an index entry: the events in one period that are about the same request or break-glass session. A host
+// report that arrived late and is about no request or session gets an entry of its own, with an empty ID.
 type thread struct {
-	ID         string         `json:"id,omitzero"`
-	Begins     bool           `json:"begins,omitzero"` // the thread's first event is in this period
-	From       statement.Time `json:"from"`            // From and Until span the grant's window and all events
+	ID     string `json:"id,omitzero"`
+	Begins bool   `json:"begins,omitzero"` // the first event of the request or session is in this period
+	// The range From to Until covers the grant's window and the times of all its events.
+	From       statement.Time `json:"from"`
 	Until      statement.Time `json:"until"`
 	Left       bool           `json:"left,omitzero"` // the end of the break-glass session was reported
 	IsEntry    bool           `json:"entry,omitzero"`
@@ -30,11 +32,11 @@ type thread struct {
 }
 
 type links struct {
-	// From and Until are the time range of all requests in the period's threadsFile.
+	// The range From to Until covers the times of all requests that were filed in the period.
 	From  statement.Time `json:"from"`
 	Until statement.Time `json:"until"`
-	// The event lists that are not in threadsFile, such as those of break-glass sessions and of requests from earlier
-	// periods. They are sorted by their first event.
+	// The index entries for everything except requests filed in this period, which are in threadsFile. Examples are
+	// break-glass sessions, and requests filed in earlier periods. The entries are sorted by their first event.
 	Threads  []*thread                       `json:"threads"`
 	Policies []uint64                        `json:"policies"` // indexes of the PolicyAdopted events
 	Keys     []uint64                        `json:"keys"`     // indexes of the ProviderKeysChanged events

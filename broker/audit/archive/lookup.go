@@ -10,17 +10,17 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor searches the archive's indexes, and returns the sorted log indexes of the events that a lookup needs. The
-// caller must add the range from l.First to l.End itself. The search covers the log up to the end argument, which must
-// be the end of a period.
+// EventsFor returns the sorted log indexes of the archived events that are needed to answer the query l. The caller
+// must add the range from l.First to l.End itself. The search stops at the log index "end", which must be the end of a
+// period.
 //
-// A request or break-glass session matches if it has the lookup's ID, or if it was open or had an event in the lookup's
-// time range. The lookup's user and role are ignored. The result has all events of each match, plus the enrolments and
+// A request or break-glass session matches if it has the query's ID, or if it was open or had an event in the query's
+// time range. The query's user and role are ignored. The result has all events of each match, plus the enrolments and
 // policies needed to interpret them.
 //
-// The named argument is the sorted list of archived events that a broker's index returned for the lookup. If the lookup
-// begins after the searched periods, the broker knows best which requests and sessions were still open. They then match
-// only if their first event is in that list.
+// The "named" argument is the sorted list of archived events that a broker's index returned for the same query. It
+// matters if the query's time range begins after the searched periods, because the broker then knows best what was
+// still open. In that case, a request or session matches only if its first event is in the list.
 func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, named []uint64) ([]uint64, error) {
 	s := search{Lookup: l, end: end, named: named, later: map[string]thread{}, earliest: min(l.First, end)}
 	if l.ID != "" {
@@ -63,10 +63,10 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 		policies = append(policies, links.Policies...)
 	}
 
-	for t := range maps.Values(s.later) { // threads whose first event was not found
+	for t := range maps.Values(s.later) { // add the remaining requests and sessions, whose first event was not found
 		s.addIfFits(t)
 	}
-	if l.ID != "" && s.latest == 0 && lost != nil { // the id may have been in a lost period
+	if l.ID != "" && s.latest == 0 && lost != nil { // the ID was not found, but may be among the events that the archive has lost
 		return nil, lost
 	}
 
@@ -128,7 +128,7 @@ type search struct {
 	// The requests and sessions that were seen in later periods, and whose first event has not been found yet.
 	later            map[string]thread
 	found            []uint64
-	earliest, latest uint64 // the range of event indexes of the matching threads
+	earliest, latest uint64 // the lowest and highest log index among the matching requests and sessions
 }
 
 func (s *search) needsRequestsOf(p Period, l *links) bool {

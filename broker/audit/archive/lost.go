@@ -12,11 +12,12 @@ import (
 	"pim-ssh/broker/event"
 )
 
-// A lost period is a placeholder for events that brokers have dropped and that no archive has. It has their hash tiles
-// and their archive snapshot, so that later periods can follow it. Verify always reports it, because anybody who can
-// write to the archive could have created it.
+// If brokers have deleted events that no archive has, the archive gets a placeholder for them, called a lost period.
+// The placeholder has only the events' hash tiles and their archive snapshot, which is enough for later periods to
+// follow it. Verify always reports a lost period as damage, because anybody who can write to the archive could have
+// created one.
 
-// ErrLost is the error for events of a lost period.
+// ErrLost means that events cannot be read, because brokers have deleted them and the archive does not have them.
 var ErrLost = errors.New("they are lost")
 
 func (p Period) lostFault() *tiles.Fault {
@@ -40,7 +41,8 @@ func (a *Archive) AppendLost(ctx context.Context, auditLog audit.Source, signed 
 // Otherwise it returns nil. The event is unverified.
 func (a *Archive) Kept(index uint64) []byte { return a.kept[index] }
 
-// linksOfLost builds an index of the events that survive in a lost period's archive snapshot.
+// linksOfLost builds a search index for a period whose events were lost. The index covers only the few events of which
+// the period's archive snapshot has copies.
 func (a *Archive) linksOfLost(ctx context.Context, p Period) (links, error) {
 	c, err := a.Carryover(ctx, p)
 	if err != nil {
@@ -64,7 +66,7 @@ func (a *Archive) linksOfLost(ctx context.Context, p Period) (links, error) {
 	return l, nil
 }
 
-// needsLost reports whether an answer would lack events of a lost period.
+// needsLost reports whether the search needs any events from p, a period whose events were lost.
 func (s *search) needsLost(p Period, l *links) bool {
 	return (s.ID == "" && s.First < p.Size && s.End > p.First) || s.hasLaterThatFits() ||
 		slices.ContainsFunc(l.Threads, func(t *thread) bool { return s.fits(s.withLater(*t)) })

@@ -43,7 +43,7 @@ type Period struct {
 	statement.LogHead `json:",embed"` // the audit log's size and root at the end of the period
 
 	Until      statement.Time   `json:"until"`      // the time of the last event
-	Carryover  statement.Hash   `json:"carryover"`  // hash of the archive snapshot, as an operator signs it
+	Carryover  statement.Hash   `json:"carryover"`  // hash of the period's archive snapshot; an operator signs this hash
 	Sums       statement.Hash   `json:"sums"`       // hash of the period's sumsFile
 	Checkpoint string           `json:"checkpoint"` // the checkpoint's text, exactly as a broker signed it
 	Proof      []statement.Hash `json:"proof"`      // consistency proof from LogHead to Checkpoint
@@ -66,7 +66,8 @@ func (p Period) derivedFiles() []string {
 	return []string{carryoverFile, threadsFile, linksFile}
 }
 
-// auditLogFiles returns the paths of the period's bundles, and of the tiles that it fills.
+// auditLogFiles returns the paths of the period's event bundles, and of the hash tiles that became full during the
+// period.
 func (p Period) auditLogFiles() (paths []string) {
 	for level := -1; p.Size>>(audit.TileHeight*(level+1)) > 0; level++ {
 		if level < 0 && p.Lost {
@@ -80,7 +81,7 @@ func (p Period) auditLogFiles() (paths []string) {
 	return paths
 }
 
-// files returns the names that the period's sumsFile lists, in its order.
+// files returns the names of the period's files, in the order in which its SHA256SUMS lists them.
 func (p Period) files() (names []string) {
 	for _, path := range p.auditLogFiles() {
 		names = append(names, storedName(path))

@@ -26,8 +26,8 @@ func (s sums) encode(p Period) (text []byte) {
 	return text
 }
 
-// parseSums parses a period's SHA256SUMS. It returns nil unless the text matches the hash in the manifest and lists
-// exactly the period's files.
+// parseSums parses a period's SHA256SUMS file. It returns nil if the file's own hash differs from the one in the
+// manifest, or if it does not list exactly the period's files.
 func parseSums(text []byte, p Period) sums {
 	s := sums{}
 	for line := range strings.Lines(string(text)) {
@@ -104,7 +104,8 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 	return damage, nil
 }
 
-// CheckPresent returns Damage if any period has missing files. It only lists the files, and does not read them.
+// CheckPresent checks that the files of every period exist, without reading them. If any are missing, it returns an
+// error of type Damage that names them.
 func (a *Archive) CheckPresent(ctx context.Context) error {
 	inTiles, errTiles := a.place.List(ctx, "tile")
 	inSpans, err := a.place.List(ctx, spanFolder)

@@ -18,10 +18,12 @@ import (
 // Verify replays the archived events, as verifylog.Verify does, and checks every file against them. It starts after the
 // given period, which must already be verified. Pass the zero Period to verify everything.
 //
-// The callback gets the result of each period that passes, and a zero result for a period whose events were lost. After
-// a period fails, the replay stops, and later files are only compared with their listed hashes.
+// The callback is called with the result of each period that passes. For a period whose events were lost, it is called
+// with a zero result. Once a period fails, the replay stops, and the files of later periods are only compared with
+// their SHA256SUMS.
 //
-// The error is Damage, event.ErrUnknownVersion, or a failure to read the archive location.
+// If files are altered or missing, the error has the type Damage. The other possible errors are event.ErrUnknownVersion
+// and a failure to read the archive location.
 func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, verifylog.Verified)) error {
 	from, err := a.Carryover(ctx, after)
 	if err != nil {
@@ -142,7 +144,8 @@ func (p Period) compare(read reader, derived map[string][]byte) error {
 	return damage.orNil()
 }
 
-// asDamage converts an error from verifying a period into Damage that names the archive file at fault.
+// asDamage works out which archive file caused a period's verification error, and returns an error that names that
+// file.
 func asDamage(p Period, err error) (damage Damage) {
 	var fault *tiles.Fault
 	switch {

@@ -18,10 +18,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The files in a backup directory. Each run adds one encrypted file, called a part, which never changes afterwards.
+// The files in a backup directory. Each backup run adds one encrypted file, called a part, which never changes
+// afterwards. The file "newest" describes the current series of parts.
 //
-// A run first writes the updated Series to nextFile, then gives the part its final name, and then renames nextFile to
-// newestFile. With this order, the next run can tell which part is the last, wherever this run was interrupted.
+// A run first writes the new description to the file "next", then gives the part its final name, and finally renames
+// "next" to "newest". With this order, a later run can tell which part is the last, at whichever step this run was
+// interrupted.
 const (
 	newestFile = "newest"
 	nextFile   = "next"
@@ -33,9 +35,11 @@ const (
 // ErrOtherDeployment means that another deployment already uses the backup directory.
 var ErrOtherDeployment = errors.New("it contains the backups of another deployment")
 
-// Series describes a full backup and its increments. The writer needs this description because it cannot decrypt the
-// parts. A Series is not encrypted, so a restore relies on it for only two checks: the last part must exist, and if two
-// series contradict each other, the operator must choose between them.
+// Series describes a full backup and the incremental backups that follow it. The backup job needs this description,
+// because it cannot decrypt the backups themselves.
+//
+// The description is not encrypted, so a restore relies on it for only two checks. The last backup file must exist, and
+// if two series contradict each other, the operator must choose between them.
 type Series struct {
 	Number     int            `json:"series"`
 	Bytes      []int64        `json:"bytes"` // the size of each part
@@ -44,11 +48,11 @@ type Series struct {
 	Archived   uint64         `json:"archived"`   // how many events the first part's archive snapshot replaces
 	Checkpoint string         `json:"checkpoint"` // where the last part ends
 	Epoch      uint64         `json:"epoch"`      // the epoch of Checkpoint
-	// Replaces is the number of the oldest series that this series makes redundant. All events in that series and in
-	// later ones are also in this series or in the archive.
+	// This series makes the older series from number Replaces onwards redundant, because all their events are also in
+	// this series or in the archive.
 	Replaces int `json:"replaces"`
-	// Contradicts lists the earlier series that have events which the brokers no longer have, although no restore
-	// explains the loss. Each series is given as the file name of its last part.
+	// Contradicts lists earlier series that conflict with this one: they contain events that have since vanished from
+	// the brokers' log, without a restore to explain it. Each series is given as the name of its last file.
 	Contradicts []string `json:"contradicts,omitempty"`
 }
 
@@ -194,8 +198,9 @@ func (d *Directory) Begin() Series {
 	return Series{Number: number, Replaces: number}
 }
 
-// Add writes the next part of a series, which is either d.Newest or the result of Begin. fill may still change the
-// series. If Add fails or is killed, the part exists either in full or not at all.
+// Add writes the next backup file of a series, which is either d.Newest or the result of Begin. The fill callback
+// writes the events, and may also modify s, which is saved afterwards. If Add fails or is killed, the file exists
+// either in full or not at all.
 func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*Writer) error) error {
 	head.Compressed = true
 	s.Bytes = append(slices.Clone(s.Bytes), 0)

@@ -24,13 +24,13 @@ type Kind string
 // All kinds of files.
 const (
 	BackupKind  Kind = "backup"  // Head.Signed is the signed checkpoint of the events
-	RestoreKind Kind = "restore" // Head.Signed is the signed restore message, which has the events' Merkle tree head
+	RestoreKind Kind = "restore" // Head.Signed is the signed restore message, which contains the Merkle root of the events
 )
 
 // Size limits that apply when reading a file, whoever wrote it.
 const (
 	maxHead = 1 << 20 // bytes
-	maxLeaf = 4 << 20 // bytes; the largest policy in an event is smaller
+	maxLeaf = 4 << 20 // bytes in one event; enough for an event with the largest possible policy
 )
 
 // Errors of Open; test with errors.Is.

@@ -18,7 +18,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Backup is a single backup file, or a series up to one of its parts. It is unverified until Verify succeeds.
+// Backup is a backup that has been opened for reading: a single file, or a full backup with some or all of its
+// increments. It is unverified until Verify succeeds.
 type Backup struct {
 	From  *carryover.Carryover // the archive snapshot; nil if the backup has every event
 	Doubt error                // why newestFile could not be read; if set, the backup's last part may be missing

@@ -12,14 +12,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Filing searches events for the operator's signed message about an archive snapshot. That message is always among the
-// events after the snapshot, so every backup contains it and a restored broker can present it.
+// Filing finds the event in which an operator signed the hash of an archive snapshot. That event is always logged after
+// the events that the snapshot replaces. So every backup that starts with the snapshot contains the signature, and a
+// restored broker can present it.
 type Filing struct {
 	Of    *carryover.Carryover // the archive snapshot; if nil, there is nothing to check
 	proof *statement.Proof
 }
 
-// See checks whether the next event contains the operator's signed message about the snapshot.
+// See takes the backup's next event. If the event contains the operator's signature for the archive snapshot f.Of, See
+// saves it for Check.
 func (f *Filing) See(leaf []byte) {
 	if f.Of == nil || f.proof != nil || !event.MayBeKind(leaf, "RecordArchived") {
 		return

@@ -14,17 +14,18 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// ErrOtherBreakglassSession means that a review is for another break-glass session with the same id. It makes a verdict incomplete
-// and not failed, because a reinstalled host reuses session ids.
+// ErrOtherBreakglassSession means that a review is for a different break-glass session with the same ID. That can
+// happen innocently, because a reinstalled host reuses session IDs. So the verdict is "incomplete" instead of "failed".
 var ErrOtherBreakglassSession = errors.New("it is the review of another session with the same id")
 
-// Access is the events of one grant or break-glass session.
+// Access holds the audit log events of one grant or break-glass session, so that they can be checked together.
 type Access struct {
 	Grant *broker.Grant // the grant that the signed messages prove; nil for a break-glass session
 	Own   []event.Event // the events about this grant or session, in order
 
-	// Causes holds the signed events that indirectly revoked the grant (see NeedsCause). It also holds the requests
-	// that the Extends function needs to link each cause to this grant.
+	// Causes holds the signed events that revoked the grant as a side effect, such as a key block (see NeedsCause). If
+	// the cause is the end of an earlier grant that this grant extends, Causes also holds the requests that link the
+	// two grants.
 	Causes []event.Event
 	// LacksCauses is set for evidence folders written by releases up to 0.4.0, which did not store Causes. If a grant
 	// was revoked indirectly, such as by a key block, Check then cannot verify which user did it.
@@ -73,9 +74,11 @@ func (c *accessChecker) checkPlace(ev event.Event) error {
 	return nil
 }
 
-// checkEnd checks that a grant ends only once. If the event says that a user revoked the grant indirectly, it also
-// looks for that user's signed message. A grant can also end without a user: by expiry, a policy revision or an alert.
-// Only a full replay of the log can check those causes.
+// checkEnd checks an event that ends a grant. A grant may end only once. If the event says that a user's action, such
+// as a key block, revoked the grant, then c.Causes must have that user's signed message.
+//
+// If the grant was ended by expiry, a policy revision or an alert, the cause is not checked, because that takes a full
+// replay of the log.
 func (c *accessChecker) checkEnd(e event.Event) error {
 	if c.Grant == nil || !c.seen["opened"] {
 		return errOutOfPlace
@@ -98,14 +101,15 @@ func (c *accessChecker) checkEnd(e event.Event) error {
 	return fmt.Errorf("it says that %s revoked the grant, but follows no message of theirs that could have", user)
 }
 
-// NeedsCause reports whether an event is a revocation that names a user, but has no signed message of its own.
+// NeedsCause reports whether an event revokes a grant as a side effect of another action by a user, such as a key
+// block. Such an event names the user, but their signed message is in another event.
 func NeedsCause(e event.Event) bool {
 	revoked, is := e.(*event.GrantRevoked)
 	return is && revoked.Proof == nil && revoked.Person != ""
 }
 
-// mayCauseEnd reports whether a signed message can revoke the grant as a side effect. Examples are a key block, a
-// restore, and the end of a grant that this grant extends.
+// mayCauseEnd reports whether a signed message can revoke c.Grant as a side effect. A key block or a restore can. So
+// can a message that ends an earlier grant, if c.Grant is an extension of that grant.
 func (c *accessChecker) mayCauseEnd(doc *policy.Document, by fsm.Signer, body statement.Body) bool {
 	switch b := body.(type) {
 	case statement.End:

@@ -29,7 +29,7 @@ type Subject struct {
 // Checker checks events in the order of the audit log.
 type Checker struct {
 	trust    hostverify.Trust
-	seen     map[any]bool                       // the messages and steps seen so far that must not occur twice
+	seen     map[any]bool                       // detects duplicates of signed messages, and of steps such as "opened" and "ended"
 	reports  map[statement.Key]statement.Report // the last report signed by each host key
 	previous event.Event
 }
@@ -39,8 +39,8 @@ func New(trust hostverify.Trust) *Checker {
 	return &Checker{trust: trust, seen: map[any]bool{}, reports: map[statement.Key]statement.Report{}}
 }
 
-// Check checks the next event. Events without a signed message pass, except that a denial must follow the decision that
-// caused it.
+// Check checks that the next event agrees with the signed message in it. Events without a signed message pass, with one
+// exception: a RequestDenied event must come directly after the signed decision to deny.
 func (c *Checker) Check(ev event.Event, about Subject) error {
 	decided, _ := c.previous.(*event.DecisionFiled)
 	c.previous = ev
@@ -89,7 +89,7 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 
 	switch b := body.(type) {
 	case statement.Decision:
-		return mayRevoke // every approver may also revoke
+		return mayRevoke // check the right to revoke, which every approver has
 	case statement.Certificate:
 		return isHolder
 	case statement.End:
@@ -99,8 +99,9 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 		return isHolder
 	case statement.Review:
 		if b.Entry.IsZero() {
-			// After some alerts, such as fast_approval, only auditors may review the grant. Without a full replay we do
-			// not know which alert was raised, so accept a reviewer who is allowed in either case.
+			// Accept both the role's usual reviewers and, if the role has on_alert actions, auditors. After some
+			// alerts, such as fast_approval, only auditors may review the grant. But only a full replay of the log
+			// could tell which alert was raised.
 			usual := broker.Review{Person: s.Holder.Person, Role: s.Role}
 			forAuditors := broker.Review{Person: s.Holder.Person, Role: s.Role, Alert: policy.FastApproval}
 			return fsm.MayReview(doc, usual, by.Person) || (len(doc.Roles[s.Role].OnAlert) > 0 && fsm.MayReview(doc, forAuditors, by.Person))
@@ -117,7 +118,8 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 	return true
 }
 
-// hidesOwnReview reports whether a user reviewed their own access in an event that does not say so.
+// hidesOwnReview reports whether an event is a user's review of their own grant or session, but lacks the Own flag that
+// must mark such reviews.
 func (s Subject) hidesOwnReview(ev event.Event) bool {
 	switch e := ev.(type) {
 	case *event.GrantReviewed:
@@ -128,7 +130,8 @@ func (s Subject) hidesOwnReview(ev event.Event) bool {
 	return false
 }
 
-// matches compares the fields that brokers wrote with the signed message.
+// matches reports whether an event's unsigned fields, such as the user and the role, agree with the signed message in
+// the event.
 func matches(ev event.Event, body statement.Body) bool {
 	isSigner := summary.SubjectOf(ev).By == body.Header().Person
 	review, _ := body.(statement.Review)
@@ -163,7 +166,8 @@ func matches(ev event.Event, body statement.Body) bool {
 	return isSigner
 }
 
-// isFresh reports whether brokers could have accepted a message at the time of an event.
+// isFresh reports whether a message's creation time is close enough to the event's time for brokers to have accepted
+// the message then.
 func isFresh(body statement.Body, e event.Event) bool {
 	age := e.Head().At.Sub(body.Header().Created)
 	return age >= -broker.MaxAhead && age <= fsm.MaxAge

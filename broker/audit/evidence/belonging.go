@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// checkBelonging reports a fault for each event that is not about any of the folder's grants or break-glass sessions. A
-// request to extend a grant belongs to that grant even if it was never approved, and so does a report about a session
-// that the grant allowed.
+// checkBelonging reports a fault for each event that is unrelated to the folder's grants and break-glass sessions.
+// Besides a grant's own events, two kinds count as related to it: requests to extend the grant, approved or not, and
+// reports about sessions that the grant allowed.
 func (f *Folder) checkBelonging() {
 	ids := map[string]bool{}
 	var causes []uint64

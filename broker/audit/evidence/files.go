@@ -21,7 +21,8 @@ type Fault struct {
 	Why  string `json:"why"`
 }
 
-// Damage is the error for a folder that is not an unaltered export by one of the deployment's auditors.
+// Damage is the error for an evidence folder that was altered, or that no auditor of this deployment signed. It lists
+// the files at fault.
 type Damage struct {
 	Faults    []Fault
 	IsForeign bool // the folder's manifest names another deployment, so no other file was compared
@@ -164,7 +165,8 @@ func (f *files) readUnlisted(name string, limit int64) ([]byte, bool) {
 	return data.Bytes(), read
 }
 
-// read reads a file, and checks exactly the bytes that it returns against SHA256SUMS.
+// read reads a file, and checks its hash against SHA256SUMS. The hash is computed from the very bytes that are
+// returned.
 func (f *files) read(name string, limit int64) ([]byte, bool) {
 	data, read := f.readUnlisted(name, limit)
 	return data, read && f.compare(name, statement.HashOf(data))
@@ -181,8 +183,8 @@ func (f *files) compare(name string, hash statement.Hash) bool {
 	return is && listed == hash
 }
 
-// expect checks that SHA256SUMS lists a derived file with the hash of data, which the caller has computed from other
-// files.
+// expect checks a file whose content can be computed from the folder's other files. The caller passes the computed
+// content, whose hash must match the file's entry in SHA256SUMS.
 func (f *files) expect(name string, data []byte) {
 	f.used[name] = true
 	if listed, is := f.sums[name]; !is {

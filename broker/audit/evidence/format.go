@@ -21,8 +21,10 @@ import (
 const Kind statement.Kind = "evidence"
 
 // The versions of the folder format. A folder gets the lowest version that can hold its content, so that older releases
-// can read it if possible. Newer content must raise the version. Release 0.3.0 then asks for an upgrade, whereas it
-// would report a file that it cannot parse as damaged.
+// can read it if possible.
+//
+// Content that an older release cannot parse must raise the version, so that the release tells the user to upgrade.
+// Otherwise release 0.3.0 would report the folder as damaged.
 const (
 	firstFormat  = 1
 	secondFormat = 2
@@ -52,7 +54,8 @@ const (
 	fileReadme    = "README.txt"
 )
 
-// File names never come from users or hosts, so they are valid and distinct on every file system.
+// The names that are allowed in an evidence folder. They never contain text from users or hosts, so they are valid on
+// every file system, and cannot collide.
 var (
 	directories = []string{"checkpoints", "events", "policy", "recordings", "removals", "statements"}
 	listedName  = text.LazyRegexp(`^(README\.txt|allowed_signers|contents\.json|(` + strings.Join(directories, "|") +
@@ -66,7 +69,8 @@ func removalName(n int) string              { return fmt.Sprintf("removals/%d", 
 func recordingFile(n int) string            { return fmt.Sprintf("recordings/%d.jsonl", n) }
 func signatureFile(of string, n int) string { return fmt.Sprintf("%s.%d.sig", of, n) }
 
-// manifest is what the auditor signs. Its head names the newest policy revision in the folder.
+// manifest is the content of manifest.json, the file that the auditor signs. Head.Policy identifies the newest policy
+// revision in the folder.
 type manifest struct {
 	statement.Head `json:",embed"`
 	Format         int            `json:"format"`
@@ -106,8 +110,8 @@ type listedAccess struct {
 	Events []uint64 `json:"events"` // audit log indexes, ascending
 	// Indexes of the events that indirectly revoked the grant; see eventcheck.Access.
 	Causes []uint64 `json:"causes,omitempty"`
-	// The numbers of the files with host removals. A removal is signed, so it can be verified without its audit log
-	// event.
+	// The signed messages that removed hosts, each as the N of its file removals/N. A removal can be verified from its
+	// signature, without its audit log event.
 	Removals   []int             `json:"removals,omitempty"`
 	Recordings []listedRecording `json:"recordings"`
 	Holes      []verify.Remark   `json:"holes,omitempty"` // gaps in hosts' report numbers; omitted if the folder has all reports

@@ -80,7 +80,7 @@ func (f *Folder) judge(listed listedAccess) *Access {
 			f.chain.Ref().Revision)
 	}
 
-	if a.From == 0 { // the access could not be verified, and a.Remarks says why
+	if a.From == 0 { // no start time means that verification failed; a.Remarks says why
 		return a
 	}
 
@@ -204,8 +204,9 @@ func because(reason string) string {
 	return fmt.Sprintf(": %q", reason)
 }
 
-// doubtSignIn adds a caveat to the verdict if the key that signed an SSO token cannot be verified. That is so if the
-// brokers fetched the key from the identity provider, because it is then not in the signed policy.
+// doubtSignIn adds a caveat to the verdict if the folder cannot prove that an SSO token's signing key belonged to the
+// identity provider. That is the case for a key that brokers fetched from the provider, because such a key is not in
+// the signed policy.
 func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	issuer := then.Current().Issuers[head.SignIn.Issuer]
 	if key, err := claims.KeyOfToken(then, head.SignIn); err == nil && issuer.KeysURL != "" {
@@ -214,7 +215,8 @@ func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	}
 }
 
-// tellEnd describes a verified event that ends or reviews an access, or adds a key to it.
+// tellEnd adds a sentence about a verified event to the description of a grant or session. It handles the later events,
+// such as the end, a review or an added key.
 func (f *Folder) tellEnd(a *Access, e event.Event) {
 	switch e := e.(type) {
 	case *event.GrantLapsed:

@@ -23,8 +23,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Folder is an intact evidence folder: its files are the ones that an auditor of the deployment signed, and its events
-// are proved to be in the audit log. Accesses and Verdict say what they prove about each grant.
+// Folder is an evidence folder that Open has found intact: an auditor of the deployment signed its files, and its
+// events are proved to be in the audit log. The Accesses field and the Verdict method say what those events prove about
+// each grant.
 type Folder struct {
 	Accesses []*Access
 
@@ -40,8 +41,9 @@ type Folder struct {
 	errNewer    error    // set if only a later release can read the folder
 }
 
-// Open verifies an evidence folder for the given deployment. It follows no symbolic links. If any files are wrong, the
-// error is a *Damage that names them. The folder must stay readable while its recordings are read.
+// Open verifies an evidence folder for the given deployment. It follows no symbolic links. If any files are wrong, it
+// returns an error of type *Damage that names them. Recordings are read later, on demand, so dir must stay readable
+// until then.
 func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 	files := &files{fs: dir, present: map[string]bool{}, used: map[string]bool{}, faults: map[string]string{}}
 	if err := files.list("."); err != nil {
@@ -107,7 +109,9 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 		return false
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {
 		f.files.fault(fileManifest, "it is not an evidence manifest")
-	} else if f.manifest.Deployment != deployment { // do not show the folder's own id, or a user might just retry with it
+	} else if f.manifest.Deployment != deployment {
+		// Do not show the deployment ID from the folder. A user might just retry with that ID, which would defeat the
+		// check.
 		f.files.fault(fileManifest, "it does not belong to deployment %s", deployment)
 	}
 	if _, isWrong := f.files.faults[fileManifest]; isWrong {
@@ -339,7 +343,8 @@ func (f *Folder) readEvent(index uint64) event.Event {
 	return e
 }
 
-// checkPlace reports a fault if the folder's policy history lacks the revision that an event's signed message names.
+// checkPlace checks that the folder contains the policy revision under which an event's message was signed, and reports
+// a fault if not.
 func (f *Folder) checkPlace(e event.Event) {
 	p, _ := event.ProofOf(e)
 	var head statement.Head

@@ -94,7 +94,8 @@ func (l *looseFiles) addSigner(o statement.Opened) {
 	}
 }
 
-// close writes allowed_signers, with the keys that the policy lists for the auditor who signs the manifest.
+// close adds the auditor's keys from the policy to allowed_signers, so that the manifest's signature can be checked
+// too. It then writes that file.
 func (l *looseFiles) close(manifest statement.Head) {
 	for _, key := range l.chain.Current().People[manifest.Person].Keys {
 		l.allow(string(manifest.Person), key)
@@ -107,7 +108,8 @@ func identify(c policy.Chain, o statement.Opened) (policy.Chain, error) {
 	return hostverify.Trust{Chain: c}.VerifyPerson(o, nil)
 }
 
-// signedBy wraps the manifest's head and signers as a signed message, so that identify can check them.
+// signedBy makes the manifest look like an ordinary signed message, so that the identify function can check who signed
+// it.
 func signedBy(head statement.Head, signers []statement.Signer) statement.Opened {
 	return statement.Opened{Body: statement.Session{Head: head}, Signers: signers}
 }

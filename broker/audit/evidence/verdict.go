@@ -12,7 +12,8 @@ import (
 // Verdict says what an intact folder proves and what it cannot. Its JSON is a released format. Its sentences are for
 // humans and may change. They quote text from users and hosts, so escape them.
 type Verdict struct {
-	Sound      bool                   `json:"sound"` // true unless a finding shows a fault
+	// False if verification found something wrong. Data that is merely missing does not make it false.
+	Sound      bool                   `json:"sound"`
 	Verdict    verdict.Verdict        `json:"verdict"`
 	Deployment statement.Hash         `json:"deployment"`
 	Policy     statement.PolicyRef    `json:"policy"` // the newest revision in the folder

@@ -40,7 +40,7 @@ type AuditLog struct {
 // Config holds the inputs for writing an evidence folder.
 type Config struct {
 	Chain        policy.Chain
-	Record       AuditLog // the events' inclusion proofs refer to this checkpoint
+	Record       AuditLog // The broker's log and checkpoint against which each event's Merkle inclusion proof is built.
 	ProviderKeys []*event.ProviderKeysChanged
 	Question     Question
 	Now          statement.Time
@@ -56,8 +56,8 @@ type Gathered struct {
 	Stores func(*verify.Recording) []verify.Store
 }
 
-// Signer signs a manifest. It creates the head, calls the encode function with it, and signs the resulting bytes as a
-// message of kind "evidence".
+// Signer is a function that signs a folder's manifest. It must create the message header, pass the header to encode to
+// get the manifest's bytes, and sign those bytes as a message of kind "evidence".
 type Signer func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error)
 
 // Writer writes an evidence folder under a temporary name, and renames it once it is complete and verified.
@@ -149,7 +149,9 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
-		w.needLaterFormat(access.Needs(e)) // release 0.3.0 rejects a folder with a report that names another grant
+		// This grant may need a host report that names a different grant. Release 0.3.0 would reject that, so use a
+		// later format.
+		w.needLaterFormat(access.Needs(e))
 		listed.Events = append(listed.Events, e.Head().Index)
 		switch e := e.(type) {
 		case *event.HostEnrolled:
@@ -184,8 +186,9 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	return ofStores, w.err
 }
 
-// neededRevisions returns the part of in.LoggedUnder that the folder must store: the entries for the messages in this
-// input. It returns nil if verification gives the same result without those entries.
+// neededRevisions returns the entries of in.LoggedUnder that the folder must store. Each entry says which policy
+// revision was in force when a host's enrolment or removal was logged. Only entries for messages in this input are
+// needed, and none at all if verification gives the same result without them.
 func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]uint64 {
 	part := map[statement.Hash]uint64{}
 	proofs := slices.Clone(in.Removals)
@@ -329,8 +332,9 @@ func (w *Writer) AddMissing(reasons ...verdict.Reason) {
 	w.needLaterFormat(len(reasons) > 0)
 }
 
-// Finish adds the checkpoints, including those of other brokers that cover the events. It then has the folder signed,
-// verifies it, renames it to its final name, and returns its verdict.
+// Finish completes the folder and returns its verdict. It adds the main broker's checkpoint, and each checkpoint from
+// the other brokers that covers all of the folder's events. It then signs the folder, verifies it, and gives it its
+// final name.
 func (w *Writer) Finish(others []AuditLog, sign Signer) (Verdict, error) {
 	w.putCheckpoints(others)
 	listed, err := json.Marshal(w.contents, jsontext.Multiline(true))
@@ -399,7 +403,8 @@ func (w *Writer) putManifest(sign Signer) {
 	}
 }
 
-// commit syncs every file, and then renames the folder. The rename replaces neither an existing file nor a folder.
+// commit syncs every file to disk, and then gives the folder its final name. It fails if a file or folder with that
+// name already exists.
 func (w *Writer) commit() error {
 	var syncs errgroup.Group
 	syncs.SetLimit(32) // many parallel syncs take about as long as one

@@ -16,12 +16,13 @@ import (
 
 // acrossIndex finds events in a log that is partly archived, by combining a broker's index with the archive's index.
 //
-// The broker's index still lists those archived events that later events depend on, such as enrolments. If the archive
-// snapshot has copies of all that a lookup needs, the archive itself is not read.
+// The archive is opened only if necessary. A broker's index still lists the archived events that later events depend
+// on, such as enrolments, and the broker's archive snapshot has copies of some of them. If those copies are enough for
+// a query, the archive is not read.
 type acrossIndex struct {
 	auditLog Log
-	// A lookup has needed the archive. All later lookups then read it too, because verifying an old grant also needs
-	// old enrolments and keys.
+	// readsArchive is set once any query has needed the archive. All later queries then read the archive too, because
+	// verifying an old grant also needs old enrolments and keys.
 	readsArchive bool
 	kept         []carryover.Kept // the events in the archive snapshot; nil until they are needed
 }
@@ -42,7 +43,8 @@ func (x *acrossIndex) later(l summary.Lookup, from uint64) ([]uint64, error) {
 	return page, err
 }
 
-// prepare returns a function that pages through the events that a lookup needs, both archived and recent.
+// prepare finds the archived events that a query needs. It returns a function that lists, page by page, their log
+// indexes and then those of the matching events that the broker still holds.
 func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 	size := x.auditLog.dropped.Size
 	if size == 0 {
@@ -59,7 +61,7 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 		older = slices.Compact(slices.Sorted(slices.Values(append(older, more...))))
 	}
 
-	end := min(l.End, size) // all events in the range [l.First, end) are read, whatever the index lists
+	end := min(l.End, size) // Include every archived event in the query's time range, [l.First, end), even if no index lists it.
 	if l.ID != "" {
 		end = 0
 	}
@@ -79,7 +81,7 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 	}, err
 }
 
-// named returns the dropped events that the broker's index lists for a lookup.
+// named asks the broker which events a query needs, and returns only those that the broker has archived and deleted.
 func (x *acrossIndex) named(l summary.Lookup) (older []uint64, err error) {
 	for from := uint64(0); ; from = older[len(older)-1] + 1 {
 		page, err := x.later(l, from)
@@ -112,13 +114,14 @@ func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, erro
 
 	return slices.ContainsFunc(named, func(index uint64) bool {
 		e, err := decode(x.keptLeaf(index))
-		// An event of a request or session needs the archive, because the snapshot keeps only some of their events.
+		// The archive is needed if the snapshot lacks the event, or if the event is about a request or session. The
+		// snapshot has only some of the events of a request or session.
 		return err != nil || summary.Of(e).Thread() != ""
 	}), nil
 }
 
-// keptLeaf returns an event from the archive snapshot, which an operator has signed. It returns nil if the snapshot
-// lacks the event, or if the archive is being read instead.
+// keptLeaf returns the copy of an archived event that the broker's archive snapshot holds. An operator's signature
+// covers that copy. It returns nil if the snapshot has no copy, or if x reads the archive instead.
 func (x *acrossIndex) keptLeaf(index uint64) []byte {
 	if x == nil || x.readsArchive {
 		return nil
@@ -131,8 +134,8 @@ func (x *acrossIndex) keptLeaf(index uint64) []byte {
 	return nil
 }
 
-// leafOfLost returns an event that survives in the archive snapshot of a lost period, after verifying it against the
-// hash tiles. It returns nil for any other event.
+// leafOfLost recovers an event from an archive period whose events were lost, if that period's snapshot has a copy. It
+// verifies the copy against the log's Merkle tree, and returns nil if there is no valid copy.
 func (x *acrossIndex) leafOfLost(index uint64) []byte {
 	if x == nil || !x.readsArchive {
 		return nil
@@ -148,8 +151,9 @@ func (x *acrossIndex) leafOfLost(index uint64) []byte {
 	return a.Kept(index)
 }
 
-// around returns a range of indexes that contains the first event at or after a time. It does not open the archive if
-// that time is later than all dropped events.
+// around narrows the search for the first event at or after the given time. It returns the index range of either one
+// archive period, or the events that the broker still holds. It does not open the archive if the time is later than all
+// events that the broker has deleted.
 func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 	read func(index uint64) (event.Event, error)) (first, end uint64, err error) {
 	d := x.auditLog.dropped
@@ -163,7 +167,9 @@ func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 		return 0, 0, err
 	}
 	before, p := a.Around(at)
-	for _, next := range []archive.Period{before, p} { // a manifest's time is unverified, so compare it with the period's last event
+	// Around relied on the periods' end times in the manifests, which are unverified. Check each against the period's
+	// last event.
+	for _, next := range []archive.Period{before, p} {
 		if next.Number == 0 || next.Lost || next.Size > d.Size {
 			continue
 		}

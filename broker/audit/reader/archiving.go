@@ -23,7 +23,8 @@ func (l *Logs) Dropped() (most uint64) {
 	return most
 }
 
-// ToArchive returns the log to copy to an archive. It returns archive.Damage if the archive contradicts that log.
+// ToArchive chooses the broker's log from which to copy events into the archive. If the archive has events that are not
+// in that log, it returns an error of type archive.Damage.
 func (l *Logs) ToArchive(a *archive.Archive) (Log, error) {
 	r := l.longest()
 	if r.Err != nil {
@@ -45,8 +46,10 @@ func (l *Logs) LeastDropped(size uint64) Log {
 	return least
 }
 
-// ChooseEnds returns the log sizes at which new archive periods can end. No period includes an event after the given
-// time. It also verifies the unarchived part of the log, unless even the first bundle of that part is too recent to
+// ChooseEnds divides the unarchived events, up to the time "latest", into new archive periods. It returns the log's
+// size at the end of each period.
+//
+// It also verifies the unarchived part of the log. It skips that if not even one full bundle of events is old enough to
 // archive.
 func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest statement.Time) ([]uint64, error) {
 	newest := a.Newest()
@@ -55,7 +58,8 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	}
 	events := Selection{auditLog: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
 	e, err := events.event(newest.Size + audit.Width - 1)
-	// An event dated in the future does not count as too recent: its time comes from a wrong clock before a restore.
+	// Stop if the first bundle is too recent to archive. But continue if it is dated in the future, because such a date
+	// comes from a wrong clock before a restore.
 	if err != nil || (e.Head().At > latest && e.Head().At <= l.config.clock()) {
 		return nil, err
 	}
@@ -95,8 +99,8 @@ func (l *Logs) AppendLost(ctx context.Context, a *archive.Archive, r Log) error 
 	return a.AppendLost(ctx, r.Source, r.Signed, from)
 }
 
-// VerifyUndropped verifies the newest part of the archive: the events that are archived, but that the broker has not
-// dropped yet.
+// VerifyUndropped verifies the newest part of the archive: the events that have been copied there, but that the broker
+// has not yet deleted from its own log.
 func (l *Logs) VerifyUndropped(ctx context.Context, a *archive.Archive, r Log) error {
 	after := a.Within(r.dropped.Size)
 	if after.Statement(r.dropped.Head) != r.dropped.Archive {

@@ -11,8 +11,8 @@ import (
 
 const verifyHint = "pim-ssh audit verify"
 
-// agreed returns the log to read: the longest, once it has been compared with every other checkpoint that is known. A
-// log that is merely the longest proves nothing, because one broker can pad its own.
+// agreed chooses the log to read. It takes the longest log, and checks it against the other brokers' checkpoints and
+// those saved by earlier audits. Length alone proves nothing, because a broker could add forged events to its own log.
 func (l *Logs) agreed(ctx context.Context) (Log, error) {
 	if err := l.AwaitNewest(ctx); err != nil {
 		return Log{}, err
@@ -35,8 +35,9 @@ func (l *Logs) agreed(ctx context.Context) (Log, error) {
 	return r, l.compareSaved(r)
 }
 
-// majority returns how many brokers must agree: more than half of those in the policy, but no more than have a valid
-// checkpoint. Lowering the number is safe, because each missing broker already makes the verdict incomplete.
+// majority returns how many brokers must agree on the log. That is normally more than half of the brokers in the
+// policy. If fewer than that have supplied a valid checkpoint, all of those must agree. Accepting fewer is safe,
+// because each missing broker already makes the verdict incomplete.
 func (l *Logs) majority() int {
 	return min(len(l.config.Chain().Current().Brokers)/2+1, len(l.reaching(0)))
 }
@@ -87,8 +88,9 @@ func (l *Logs) compareBrokers(r Log) error {
 	return nil
 }
 
-// compareSaved checks that a log extends the checkpoints that earlier audits saved. It skips the checkpoints from
-// before the latest restore, because they were already compared when the newer ones were saved.
+// compareSaved checks that a log still contains everything that earlier audits on this computer verified, using the
+// checkpoints that they saved. It uses only the checkpoints of the newest saved epoch. Those from before a restore were
+// already checked when the first checkpoint after that restore was saved.
 func (l *Logs) compareSaved(r Log) error {
 	epoch := l.newestSaved().Epoch
 	for _, seen := range l.saved {
@@ -109,8 +111,9 @@ func (l *Logs) compareSaved(r Log) error {
 	return nil
 }
 
-// checkRestored replays a log that contradicts a saved checkpoint, because only a restore that an operator signed can
-// explain that. It saves the new epoch's checkpoint, so that this happens once after each restore.
+// checkRestored handles a log that contradicts a saved checkpoint. The only valid explanation is a restore from backup
+// that an operator signed, so it replays the log to look for one. It then saves the new checkpoint, so that the replay
+// is needed only once for each restore.
 func (l *Logs) checkRestored(r Log) error {
 	checks := l.Checks(r)
 	var err error
@@ -132,7 +135,8 @@ func (l *Logs) checkRestored(r Log) error {
 		}
 	}
 
-	// Do not save an unconfirmed checkpoint, because later audits would require all brokers to match it.
+	// Save the checkpoint only if nothing about the log is in doubt. Later audits require every broker to match a saved
+	// checkpoint.
 	if l.Verdict().Reasons != nil {
 		return nil
 	}

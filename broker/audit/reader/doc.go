@@ -1,12 +1,14 @@
-// Package reader is the one way to read the audit log. Commands and web pages print what it returns.
+// Package reader reads and verifies the audit log for all commands and web pages, which only print what it returns.
 //
-// Connect opens every broker's log, and OpenCopy a copy of one. Before any event is read, the log is compared with
-// the other brokers' checkpoints and with those that earlier audits saved. A contradiction is an error. Whatever could
-// not be compared is a reason in the verdict that comes with the answer. A Selection then answers a question from the
-// events that it needs, Replay and Verify repeat every decision, and Recordings finds a grant's recordings.
+// Connect opens every broker's log, and OpenCopy opens a local copy. Before any event is read, the log is compared with
+// the other brokers' checkpoints, and with those that earlier audits saved. A contradiction is an error. If a
+// comparison cannot be made, the result's verdict is "incomplete", and says why.
 //
-// Reports is for users who may not read the log. It verifies what one broker shows about one grant: what was done under
-// it, and which hosts have confirmed its end.
+// Once the log is open, a Selection answers a query, reading only the events that it needs. Logs.Replay and Logs.Verify
+// repeat every decision of the brokers. The Recordings type finds a grant's recordings.
+//
+// The Reports type is for users who may not read the log. It verifies what one broker shows about one grant: what was
+// done under the grant, and which hosts have confirmed its end.
 //
 // The package trusts only the policy history that it is given. It prints nothing, and writes only saved checkpoints and
 // evidence folders. Read logs.go first, then compare.go, selection.go and gaps.go.

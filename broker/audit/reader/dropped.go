@@ -57,7 +57,8 @@ type dropped struct {
 	eventsFor func(l summary.Lookup, named []uint64) ([]uint64, error)
 }
 
-// askDropped asks a broker which events it has dropped. It accepts the answer only with an operator's signature.
+// askDropped asks a broker how many of its oldest events it has deleted after they were archived. The broker must back
+// its answer with the operator's signed message that allowed the deletion.
 func (l *Logs) askDropped(ctx context.Context, r *Log) error {
 	c := l.config
 	one := r.api
@@ -188,7 +189,7 @@ func (d dropped) has(name string) bool {
 	if _, err := tiles.CheckPath(name); err != nil || tiles.IsBefore(d.Size, name) {
 		return err == nil
 	}
-	size, _ := d.size() // after an error, the file is treated as missing and not as dropped
+	size, _ := d.size() // If the broker cannot be asked, size is 0. The file then counts as missing instead of archived.
 	return tiles.IsBefore(size, name)
 }
 

@@ -18,8 +18,8 @@ import (
 // EachVerified is like Each, but also verifies every host report and every message that a user signed. The verdict
 // names the first event that fails.
 //
-// Use it to count a period's events, because the Answer method verifies only events that belong to the period's grants.
-// Unlike Answer, it does not detect missing events.
+// Use EachVerified when counting all events of a period, because the Answer method verifies only the events that belong
+// to grants in the period. Unlike Answer, EachVerified does not detect missing events.
 func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, summary.Event) error) (verdict.Verdict, error) {
 	hosts, err := s.readEnrolments(ctx)
 	if errors.Is(err, ErrNeedsArchive) {
@@ -51,7 +51,8 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	return found, err
 }
 
-// readEnrolments returns a verify.Log that has every host enrolment and no reports, for checking hosts' signatures.
+// readEnrolments loads every host's enrolment, and with it the host's key. The verify.Log that it returns contains no
+// reports, and serves to check the signatures on hosts' reports.
 func (s *Selection) readEnrolments(ctx context.Context) (*verify.Log, error) {
 	x, err := s.newGatherer(ctx)
 	if err == nil {

@@ -21,19 +21,21 @@ import (
 const EndUnconfirmed verdict.Code = "end-unconfirmed"
 
 // End says which hosts have confirmed the early end of a grant. Only a host's signed report counts as confirmation, and
-// the local clock decides whether the window is over. A lying broker can only add unconfirmed hosts or prolong the
-// window.
+// the local clock decides whether the grant has expired. So a lying broker can fake neither, although it can list extra
+// hosts as unconfirmed, or claim a later expiry.
 type End struct {
 	api.EarlyEnd
 
-	// Disputed lists the hosts about which the broker seems to be wrong. It does not list them as unconfirmed, yet it
-	// shows no report from them that the grant has ended.
+	// Disputed lists hosts that the broker treats as having confirmed the grant's end, although it has shown no such
+	// report from them.
 	Disputed []statement.HostName
-	// Verdict is verified if the grant names its hosts and each of them has confirmed.
+	// The verdict is "verified" only if every host has confirmed, and the grant lists its hosts by name. With labels, a
+	// broker could hide a host.
 	Verdict verdict.Verdict
 }
 
-// IsSettled reports whether no session of the grant can be left: every host has confirmed, or the window is over.
+// IsSettled reports whether all sessions of the grant must have ended, because every host has confirmed the end or the
+// grant has expired anyway.
 func (e End) IsSettled() bool { return e.State == api.EndConfirmed || e.State == api.EndExpired }
 
 // errOldBroker means that the broker is too old to list the hosts that were dropped from a pool. A grant that selects
@@ -44,8 +46,8 @@ var errOldBroker = errors.New("the broker is too old to list the hosts that were
 // ReadEnd returns which hosts have confirmed that the grant ended early, or nil if the broker knows of no early end. If
 // only some reports could be read, it returns the partial result together with an error.
 //
-// If the grant selects hosts by label, hosts that enrolled after endedAt need not confirm, unless the broker lists them
-// as unconfirmed.
+// endedAt is the time of the early end. For a grant that selects hosts by label, a host that enrolled after that time
+// is not expected to confirm, unless the broker itself lists the host as unconfirmed.
 func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*End, error) {
 	r := g.request
 	if err := g.connect(ctx); err != nil || r.Grant == nil {
@@ -72,8 +74,8 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	}
 
 	end := g.verifyEnd(*claim, endedAt)
-	// Do not accuse the broker of hiding hosts if our own data is incomplete. The same goes for an unverified grant,
-	// where an approver may have excluded hosts that we expect to confirm.
+	// Clear Disputed, which accuses the broker of hiding hosts, if the mistake could be ours. Our data may be
+	// incomplete. Or the grant is unverified, so an approver may have excluded hosts that we expect to confirm.
 	if isOldBroker || unread != nil || g.isClaimed {
 		end.Disputed = nil
 	}
@@ -89,18 +91,22 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	return &end, unread
 }
 
-// ManyHosts is the number of hosts above which verifying a report from each is too slow for a quick look at a grant.
+// ManyHosts is the threshold for a large grant. With more hosts than this, verifying a report from every host is too
+// slow for an interactive status display.
 const ManyHosts = 500
 
 // HasManyEnds reports whether the broker claims that more than ManyHosts have reported the end of the grant.
 func (g *GrantReports) HasManyEnds() bool { return len(g.request.GrantView.EndedOn) > ManyHosts }
 
-// UnverifiedEnd is what a broker claims about the early end of a grant. It is only good for a warning.
+// UnverifiedEnd is what a broker claims about the early end of a grant. Use it only to warn the user, and never as
+// proof that the grant has ended.
 type UnverifiedEnd struct{ Claim api.EarlyEnd }
 
 // ReadLargeEnd is a fast alternative to ReadEnd, for a grant whose labels select more than ManyHosts hosts. It returns
-// nil unless such a grant has ended early. The result is the broker's claim, and no host reports are verified. Only the
-// end of the window is checked, so that the broker cannot shorten it.
+// nil for any other grant, and if the grant has not ended early.
+//
+// The result is the broker's unverified claim. Only the grant's expiry is checked, so that the broker cannot pretend
+// that the grant expires sooner.
 func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
 	if grant := g.request.Grant; grant == nil || !grant.HasOpenHosts() || g.connect(ctx) != nil {
 		return nil
@@ -114,7 +120,8 @@ func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
 	return &UnverifiedEnd{*claim}
 }
 
-// verifyEnd compares the broker's claim with the reports that have been verified.
+// verifyEnd works out which hosts have really confirmed the grant's end, by comparing the broker's claim with the
+// hosts' verified reports.
 func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End {
 	end := End{EarlyEnd: api.EarlyEnd{Grant: g.id, Person: g.grant.Person, Role: g.grant.Role, Phase: claim.Phase,
 		State: api.EndUnconfirmed, Until: max(claim.Until, g.grant.Until), EndedOn: g.endedOn()}}
@@ -171,12 +178,12 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 	return end
 }
 
-// HostUnlisted is the Listing of a host that the broker no longer lists, and whose reports therefore cannot be
-// verified.
+// HostUnlisted is a value of api.UnconfirmedHost.Listing. It means that the host is no longer in the broker's list of
+// hosts, so its reports cannot be verified.
 const HostUnlisted = "unlisted"
 
-// mustConfirm returns the hosts that must confirm the grant's end. These are the hosts that the grant names or, for a
-// grant by label, the matching hosts that the client knows, even if the broker no longer lists them.
+// mustConfirm returns the hosts that must confirm the grant's end. Normally the grant names them. If it selects hosts
+// by label, they are all matching hosts that the client knows of, including those that the broker no longer lists.
 func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName {
 	if g.named == nil {
 		g.named = slices.Concat(g.client.GrantedHosts(g.grant), g.formerlySelected())
@@ -188,9 +195,9 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 	})
 }
 
-// wasSelectedLater reports whether a host came to match the grant only through a policy revision made after the
-// approval. The client cannot tell whether the grant had already ended by then, so only brokers know whether that host
-// must confirm the end.
+// wasSelectedLater reports whether a host matches the grant's labels only because of a policy change after the
+// approval. The client cannot tell whether that change came before or after the grant ended. So it leaves the brokers
+// to decide whether the host must confirm the end.
 func (g *GrantReports) wasSelectedLater(name statement.HostName) bool {
 	host, isEnrolled := g.hosts[name]
 	chain := g.client.Chain()
@@ -210,7 +217,8 @@ func (g *GrantReports) ReadEndedOn(ctx context.Context) ([]broker.EndedOn, error
 	return g.endedOn(), err
 }
 
-// NotesOnEnd returns what hosts have noted in their verified reports of the end, as "HOST: NOTE".
+// NotesOnEnd returns the remarks that hosts attached to their verified reports that the grant has ended. Each line has
+// the form "HOST: NOTE".
 func (g *GrantReports) NotesOnEnd() (lines []string) {
 	for _, r := range g.signed {
 		for _, note := range statement.NotesIn(r) {
@@ -232,12 +240,13 @@ func (g *GrantReports) endedOn() []broker.EndedOn {
 	return slices.SortedFunc(maps.Values(ended), func(a, b broker.EndedOn) int { return cmp.Compare(a.Host, b.Host) })
 }
 
-// ErrEndsNotListed is the error of ListUnconfirmed with a broker up to 0.3.0.
+// ErrEndsNotListed is returned by ListUnconfirmed if the broker runs 0.3.0 or older, and so cannot list the grants that
+// ended early.
 var ErrEndsNotListed = errors.New("that requires brokers of release 0.4.0")
 
-// ListUnconfirmed returns the early ends that the broker reports as unconfirmed, newest first, among the grants that
-// concern the user. The list is unverified and only good for a warning, because the broker could omit any grant or
-// host.
+// ListUnconfirmed asks the broker which grants were ended early without every host having confirmed it. The list has
+// only grants that concern the user, newest first. Use it only for warnings: it is unverified, and the broker could
+// omit any grant or host.
 func (x *Reports) ListUnconfirmed(ctx context.Context) ([]api.EarlyEnd, error) {
 	if err := x.connect(ctx); err != nil {
 		return nil, err

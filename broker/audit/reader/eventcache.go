@@ -19,8 +19,8 @@ type eventCache struct {
 	unverified chan statement.Proof
 }
 
-// UseCache trades memory for speed. It keeps the events that are read, and checks their signatures ahead of time on
-// another processor. Call stop when the selection is no longer needed.
+// UseCache makes queries faster at the cost of memory. The Selection then caches the events that it reads, and verifies
+// their signatures in a background goroutine. Call stop to end that goroutine when the Selection is no longer needed.
 func (s *Selection) UseCache() (stop func()) {
 	unverified := make(chan statement.Proof, maxCachedEvents)
 	s.cache = &eventCache{events: map[uint64]event.Event{}, unverified: unverified}

@@ -20,8 +20,9 @@ type export struct {
 	added    map[string]bool // the ids added so far; checked only for grants, because two sessions can share an id
 }
 
-// WriteEvidence writes the selected grants and break-glass sessions to a new evidence folder, has the user sign it, and
-// returns what the folder proves. It requires brokers, not a copy.
+// WriteEvidence writes the selected grants and break-glass sessions to a new evidence folder, has the user sign the
+// folder, and returns the verdict on it. It needs a connection to the brokers, and does not work on a local copy of the
+// log.
 func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bool) (none evidence.Verdict, err error) {
 	if err := s.logs.client.Update(ctx); err != nil { // the checkpoint may cover a revision that the client does not have yet
 		return none, err
@@ -106,7 +107,9 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	if g.Own, g.Causes, err = read.eventsOf(a); err != nil {
 		return err
 	}
-	if !g.Input.AllHosts { // refuse, because a reader of the folder could not tell that hosts are missing
+	// Some of the hosts that the grant's labels selected may be unknown. Do not write the folder, because its reader
+	// could not tell that hosts are missing.
+	if !g.Input.AllHosts {
 		return broker.Refusef(broker.Invalid, "upgrade the brokers, or specify a copy of the archive with --archive",
 			"cannot tell which hosts the labels of %s selected: %w", a.ID, ErrNeedsArchive)
 	}
@@ -137,7 +140,7 @@ func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
 	}
 	found, err := x.auditLog.ask(summary.Question{ID: string(id), Host: x.auditLog.Host}).Grants()
 	switch {
-	case broker.KindOf(err) == broker.Missing: // the related grant does not cover the selected host
+	case broker.KindOf(err) == broker.Missing: // skip this grant, because the query is for one host and the grant does not cover it
 		return nil
 	case err != nil:
 		return err

@@ -22,9 +22,11 @@ func (s *Selection) Fleet() *summary.Follower {
 	return cmp.Or(s.fleet.history, summary.NewFollower(s.chain))
 }
 
-// EachEarlierMode is for finding out whether hosts were enforcing or observing when the period began. It calls take, in
-// order, for each verified readiness report that the hosts sent before the period. The hosts must be among those that
-// the Fleet method returns. It does not read the archive.
+// EachEarlierMode lets the caller find out whether hosts were enforcing or observing when the period began. A host
+// states its mode in each readiness report. So this method calls take, in order, with each verified readiness report
+// from before the period, except archived ones.
+//
+// The hosts must be among those that the Fleet method returns.
 func (s *Selection) EachEarlierMode(hosts []statement.HostName, take func(summary.Event)) error {
 	if len(hosts) == 0 || s.log.First() >= s.auditLog.Head.Size {
 		return nil

@@ -15,9 +15,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// This file is the only place that finds gaps: events that may be missing from the audit log in a period. findGaps is
-// not given the query's user or role, so that no filter can turn off one of its checks. Gaps that cannot affect the
-// query's result are dropped afterwards.
+// This file has all the checks for gaps, which are signs that the audit log may lack events from the queried period.
+// The checks ignore the query's user and role, so that a filter cannot turn any of them off. Gaps that cannot affect
+// the query's result are removed afterwards.
 
 // Gaps is what the audit log may lack in a period.
 type Gaps struct {
@@ -30,7 +30,9 @@ type Gaps struct {
 // Selection.Grants.
 func (x *gatherer) gaps() (Gaps, error) {
 	s := x.auditLog
-	if s.ID != "" { // a query by ID matches only one row, whose own verdict already covers its hosts' reports
+	// A query by ID matches only one grant or session. Its own verdict already covers missing host reports, so do not
+	// look for them here.
+	if s.ID != "" {
 		uncovered, err := s.checkCovered()
 		return Gaps{Reasons: uncovered}, err
 	}
@@ -41,17 +43,18 @@ func (x *gatherer) gaps() (Gaps, error) {
 	}
 	unreachable := x.outOfReach(found.Reasons)
 	found.Reasons = slices.DeleteFunc(found.Reasons, func(gap verdict.Reason) bool {
-		// Drop the gaps on hosts where the policy allows no matching access. Keep GrantMissing gaps even there, because
-		// a grant that was never logged may not have followed the policy.
+		// Ignore a gap on a host to which the policy gave the queried user or role no access. But keep it if it is a
+		// grant that the log lacks, because such a grant may not have followed the policy.
 		return unreachable[gap.Host] && gap.Code != GrantMissing
 	})
 	return found, nil
 }
 
-// findGaps returns every gap in the selection's period.
+// findGaps looks for all signs that the log lacks events from the queried period, such as restores and missing host
+// reports.
 func (s *Selection) findGaps(members *membership) (Gaps, error) {
 	if s.missing == nil || s.missing.Question != s.Question {
-		s.NoCommands = true // the grants themselves are not needed
+		s.NoCommands = true // Grants is called only to fill s.missing, so it need not collect the sudo commands.
 		if _, err := s.Grants(); err != nil {
 			return Gaps{}, err
 		}
@@ -70,9 +73,10 @@ func (s *Selection) LogGaps() ([]verdict.Reason, error) {
 	return append(uncovered, restores...), cmp.Or(errCovered, err)
 }
 
-// checkCovered returns a reason if the log cannot cover the period. That is so if the period is in the future, or if
-// the log is a copy whose last event is earlier than the period's start or end. Otherwise, a period that is not over
-// yet is taken to end where the log does.
+// checkCovered returns a reason for an incomplete verdict in two cases. The first is that the queried period begins in
+// the future. The second is that the log is a local copy whose last event is too early.
+//
+// A copy must reach the end of a past period. For a period that is not over yet, it need only reach the start.
 func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 	uncovered := func(from statement.Time, format string, args ...any) []verdict.Reason {
 		return []verdict.Reason{{State: verdict.Incomplete, Code: PeriodNotCovered, From: from, Until: s.Until, Text: fmt.Sprintf(format, args...)}}
@@ -97,9 +101,11 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 		s.log.Name, last.Head().At), nil
 }
 
-// restores returns a gap for each restore from backup that affects the period. The gap runs from the end of the backup
-// to the restore. Every restore counts, because nothing would reveal a lost request, block or unused grant. Only lost
-// host reports can be detected.
+// restores returns a gap for each restore from backup that affects the period. The gap runs from the backup's last
+// event to the restore.
+//
+// Every restore counts as a gap, even if nothing seems to be missing. Lost host reports can be detected, but a lost
+// request, key block or unused grant would leave no trace.
 func (s *Selection) restores() (found []verdict.Reason, _ error) {
 	first, err := s.firstAt(s.Since, 0)
 	if err != nil {
@@ -119,9 +125,11 @@ func restoreGap(from, until statement.Time) verdict.Reason {
 		Text: "the brokers were restored from a backup, so events may be missing"}
 }
 
-// mayHaveLost reports whether a restore may have lost a grant that was used at all the given times. A host that has not
-// heard of the restore accepts such a grant until its window ends. If only an unreadable archive could tell, the answer
-// is yes.
+// mayHaveLost reports whether a restore from backup could explain why the log lacks a grant that was used at the given
+// times. The use may even follow the restore, because a host that has not heard of the restore accepts the grant until
+// it expires.
+//
+// It also returns true if finding out would require an archive that cannot be read.
 func (s *Selection) mayHaveLost(used []statement.Time) (bool, error) {
 	since := slices.Max(used).Add(-policy.MaxWindow - hostverify.Slack)
 	until := slices.Min(used).Add(hostverify.Slack)
@@ -129,8 +137,9 @@ func (s *Selection) mayHaveLost(used []statement.Time) (bool, error) {
 	return len(restores) > 0 || err != nil, s.logs.tolerateArchive(err)
 }
 
-// Covered returns the query with its period reduced to the part that the answer covers. A period that is not over yet
-// is cut off at the current time or, for a copy of the log, at the last event.
+// Covered returns the query, with its end time reduced to the time up to which results exist. An end in the future
+// becomes the current time. For a local copy of the log, a period that is not over yet ends at the copy's last event
+// instead.
 func (s *Selection) Covered() summary.Question {
 	q := s.Question
 	if q.Since > s.now || (q.Until != 0 && q.Until <= s.now) {
@@ -138,7 +147,7 @@ func (s *Selection) Covered() summary.Question {
 	}
 	q.Until = min(q.Until, s.now)
 	if isCopy := s.log.index == nil; isCopy && s.auditLog.Head.Size > 0 {
-		// The error can be ignored here, because the query itself fails with it too.
+		// Ignore a failure to read the last event, because running the query reports the same error.
 		if last, err := s.event(s.auditLog.Head.Size - 1); err == nil {
 			q.Until = max(q.Since, last.Head().At)
 		}
@@ -161,8 +170,8 @@ func (s *Selection) lastKeptBy(restore event.Header) statement.Time {
 	return 0
 }
 
-// checkHosts finds the reports that are missing from each host's numbered series, and the hosts that may still hold
-// reports from the period.
+// checkHosts looks for host reports from the period that the log lacks. It finds both gaps in a host's sequence
+// numbers, and hosts that may not have sent all their reports yet.
 func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ error) {
 	end := min(cmp.Or(s.Until, s.now), s.now)
 	if err := members.readAll(); err != nil || s.Since > end {
@@ -195,8 +204,8 @@ func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ e
 	return found, nil
 }
 
-// outOfReach returns the hosts whose gaps cannot affect the answer, because no policy revision since the earliest gap
-// gave the question's user and role access to them.
+// outOfReach returns the hosts whose missing reports do not matter to this query. Those are the hosts to which the
+// queried user and role had no access, under any policy revision since the earliest gap.
 func (x *gatherer) outOfReach(gaps []verdict.Reason) map[statement.HostName]bool {
 	s := x.auditLog
 	hosts := map[statement.HostName]bool{}
@@ -222,7 +231,7 @@ func (x *gatherer) outOfReach(gaps []verdict.Reason) map[statement.HostName]bool
 	return hosts
 }
 
-// reachOf returns the hosts on which a revision allows access that matches a question.
+// reachOf returns selectors for all hosts that the query's user and role could access under a policy revision.
 func reachOf(q summary.Question, doc *policy.Document) (reach []policy.Selector) {
 	_, isCustodian := doc.Custodians()[policy.CustodianName(q.Person)]
 	if q.Role == "" && (q.Person == "" || isCustodian) { // break-glass works on every host

@@ -16,10 +16,12 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// gatherer finds the events that package verify needs in order to check grants and sessions. It need not be trusted:
-// package verify checks every event, and an event that it misses can only make a verdict incomplete.
+// gatherer collects the events that package verify needs in order to check grants and sessions. A mistake here cannot
+// make a bad grant pass: package verify checks every event, and a missing event only makes the verdict incomplete.
 type gatherer struct {
-	tallies  map[statement.Key]hoststate.Tally // cache of the hosts' verified report counts, by the host key that signed them
+	// Each host's signed statement of how many reports it has made, cached after verification. The key is the host's
+	// identity key.
+	tallies  map[statement.Key]hoststate.Tally
 	auditLog *Selection
 	members  *membership
 	shared   verify.Input           // the part of the input that is the same for all grants
@@ -66,14 +68,17 @@ type gathering struct {
 // subject is one grant or session for which events are being gathered.
 type subject struct {
 	*summary.Access
-	start, until statement.Time                // the time range of this access's reports, including its extensions
-	last         map[statement.HostName]uint64 // for each host to read, the index of its last report of this access
-	anchored     map[statement.RecordingID]bool
+	start, until statement.Time // the time range of this access's reports, including its extensions
+	// The hosts whose reports must be read. Each maps to the log index of its last report about this grant or session,
+	// or to 0.
+	last     map[statement.HostName]uint64
+	anchored map[statement.RecordingID]bool
 }
 
-// begin starts gathering the events of some grants or sessions, and of the grants that extend them. The known argument
-// lists the grants that the caller has already found. It must include all extensions that began before the time
-// searched, because begin looks only for later ones.
+// begin starts collecting the events of some grants or sessions, and of the grants that extend them.
+//
+// The caller has already searched the log up to the time "searched", and passes the grants that it found as "known".
+// begin searches the log only for later extensions, so "known" must include all earlier ones.
 func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.Time) (*gathering, error) {
 	g := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}
 	owners := map[uint64]*subject{}
@@ -82,7 +87,7 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 	}
 
 	for _, a := range accesses {
-		// A scheduled grant can be ended before its window begins.
+		// Start at the grant's end if that is earlier than its start, as when a scheduled grant is revoked in advance.
 		one := &subject{Access: a, start: min(a.From, cmp.Or(a.EndedAt, a.From)), until: a.Until,
 			last: map[statement.HostName]uint64{}, anchored: map[statement.RecordingID]bool{}}
 		if a.Kind != summary.ByGrant {
@@ -108,7 +113,8 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 	return g, g.addExtensions(searched)
 }
 
-// addHost ensures that a host's reports are read, even if it has sent none about the subject.
+// addHost adds a host to those whose reports are read, even if the host has reported nothing about this grant or
+// session.
 func (s *subject) addHost(host statement.HostName) {
 	if _, has := s.last[host]; !has {
 		s.last[host] = 0
@@ -196,8 +202,8 @@ func (g *gathering) extend(s *subject, extensions map[broker.GrantID][]*summary.
 	return nil
 }
 
-// finish adds the enrolments and reports of the relevant hosts. A host is relevant if a grant or session names it,
-// selected it by label, or has a report from it.
+// finish adds the hosts' enrolments and reports, and returns the complete input for package verify. It includes the
+// hosts that each grant or session names or selects by label, and any other host that reported on it.
 func (g *gathering) finish() (verify.Input, error) {
 	watches := map[statement.HostName][]*subject{}
 	for _, s := range g.subjects {
@@ -240,8 +246,8 @@ func (g *gathering) addSelected(s *subject) error {
 
 	all := g.members.all
 	g.shared.LastRevisions[s.ID] = all.RevisionAt(s.until - 1)
-	// Search from time 0, to include machines that were removed or dropped before the grant began. Package hostverify
-	// then verifies that they really were gone.
+	// Search from time 0, so that the result includes hosts that had left the fleet before the grant began. Package
+	// hostverify then verifies that those hosts really had left.
 	selects := all.Selector(s.Access, 0, s.until-1)
 	for host := range all.Machines {
 		if selects(host) {

@@ -5,9 +5,11 @@ import "pim-ssh/broker/summary"
 // groupReports is roughly how many reports are verified together. Each takes about 2 kB of memory during that time.
 const groupReports = 50_000
 
-// groupsOf divides accesses into groups that are verified together, with about limit reports in each. Consecutive
-// grants share one pass over their hosts' reports. Each break-glass or console session gets its own group, because a
-// reinstalled host reuses session ids.
+// groupsOf divides grants and sessions into groups of roughly "limit" host reports each. The grants in a group are
+// verified together, in one pass over their hosts' reports.
+//
+// Each break-glass or console session gets a group of its own, because two sessions can have the same ID if their host
+// was reinstalled.
 func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access) {
 	var sessions [][]*summary.Access
 	var grants []*summary.Access

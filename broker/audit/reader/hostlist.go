@@ -10,7 +10,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// HostList has the hosts that a broker lists, and those of them that the client has verified. It must not be modified.
+// HostList holds a broker's unverified list of hosts (Shown), and the hosts from that list that passed verification
+// (Verified). It must not be modified.
 type HostList struct {
 	Shown    api.Hosts
 	Verified map[statement.HostName]client.Host
@@ -54,7 +55,8 @@ func listedIn(shown api.Hosts, verified map[statement.HostName]client.Host) map[
 	return listed
 }
 
-// VerifiedHosts is Client.Hosts, but honours WithHostList.
+// VerifiedHosts returns the verified hosts, like Client.Hosts. If ctx comes from WithHostList, it uses that shared list
+// instead of asking a broker.
 func VerifiedHosts(ctx context.Context, c *client.Client) (map[statement.HostName]client.Host, error) {
 	list, err := ReadHostList(ctx, c)
 	return list.Verified, err

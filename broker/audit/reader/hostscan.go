@@ -14,7 +14,7 @@ import (
 type hostScan struct {
 	host  statement.HostName
 	since statement.Time
-	take  func(event.Event) (isDone bool) // gets the host's reports, and the events that change its enrolment
+	take  func(event.Event) (isDone bool) // called for each report from the host, and each time the host enrols, renews or leaves
 
 	next   uint64 // the index of the next event to read
 	isDone bool
@@ -31,8 +31,8 @@ func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 	if s.index == nil || (s.indexes != nil && s.indexes.isGone) {
 		return s.scanTogether(scans, 0)
 	}
-	// With many hosts, share one pass over the log. Leave the earliest scans to the index lookups below, because they
-	// may begin long before the rest and would make that pass much longer.
+	// With many hosts, run the scans together in one pass over the log. Exclude the scans that start earliest, because
+	// they may start long before the others and make that pass much longer. The loop below runs those by index.
 	if len(scans) > fewHosts {
 		if err := s.scanTogether(scans[fewHosts:], horizon); err != nil {
 			return err

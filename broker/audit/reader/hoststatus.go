@@ -13,9 +13,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file decides whether a machine that has sent nothing since a period may still hold unsent reports from it. The
-// audit log cannot tell, because an idle host also sends nothing. So we use the host's live status, which has a signed
-// count of the reports that it has made (a tally).
+// This file checks whether a host still has unsent reports from the queried period, when the log has nothing later from
+// that host. The log alone cannot tell, because an idle host also sends nothing. So we use the host's live status. It
+// contains a tally: the host's signed statement of how many reports it has made.
 
 // hostStatuses is the newest status of each host, as one broker shows it.
 type hostStatuses struct {
@@ -23,8 +23,8 @@ type hostStatuses struct {
 	err error
 }
 
-// askStatuses fetches the hosts' statuses from a broker. Call it before the log is read, so that the log has every
-// report that a host counts in its status.
+// askStatuses fetches the hosts' live statuses from a broker. Each status says how many reports the host has made. Call
+// askStatuses before reading the log, or reports made in between would appear to be missing from the log.
 func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 	if l.client == nil {
 		return s
@@ -45,8 +45,8 @@ func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 	return s
 }
 
-// tallyOf returns a machine's tally, the signed count of its reports, after verifying it. A tally dated in the future
-// is rejected, because a broker could pass it off as recent for too long.
+// tallyOf verifies and returns a machine's tally, its signed statement of how many reports it has made. It rejects a
+// tally that is dated in the future, because a broker could keep presenting that tally as current.
 func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	p := cmp.Or(m.lastTally, s.statuses.of[m.name].State.Tally)
 	if p == nil {
@@ -59,10 +59,11 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	return t, true
 }
 
-// verifiedUpTo returns the time up to which the log is proved to have all of a host's reports, or zero if there is no
-// proof. The proof is a report count that the host signed within the last hostverify.Slack. The result is the start of
-// that interval and not the time of signing, so that it is the same for every host. It implements
-// verify.Input.VerifiedUpTo.
+// verifiedUpTo returns the time up to which the log provably has all of a host's reports, or zero if there is no proof.
+// It implements verify.Input.VerifiedUpTo.
+//
+// The proof is the host's signed statement of how many reports it has made, which may be at most hostverify.Slack old.
+// The result is the current time minus that limit, and not the time of signing, so that it is the same for every host.
 func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
 	s := x.auditLog
 	m := machine{name: r.Host.Name()}
@@ -79,7 +80,8 @@ func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
 	return min(upTo, cmp.Or(s.Until, upTo))
 }
 
-// checkTail returns a reason if a machine may still hold unsent reports from the period that ends at the given time.
+// checkTail checks whether a machine may still have unsent reports from before the given end time. If so, it returns a
+// reason for an incomplete verdict.
 func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	if m.isClosed {
 		return nil

@@ -14,14 +14,14 @@ import (
 // the end.
 type indexFunc func(l summary.Lookup, from uint64) ([]uint64, error)
 
-// indexes joins the indexes of all brokers that have the events of a log. An index can only leave events out, so the
-// union is complete if any one of them is honest.
+// indexes merges the search results of all brokers that hold a log's events. The only harm that a dishonest broker can
+// do is to omit events from its results. So the merged result is complete if at least one broker is honest.
 type indexes struct {
 	logs   *Logs
 	own    Log
 	others []Log // the other brokers, except those that have failed to answer
 	isUsed bool
-	isGone bool // the broker whose log is read has no index
+	isGone bool // the main broker (own) failed the first lookup, so its index is unavailable
 }
 
 func (l *Logs) indexesFor(r Log) *indexes {
@@ -30,7 +30,8 @@ func (l *Logs) indexesFor(r Log) *indexes {
 	})}
 }
 
-// next is an indexFunc. It fails if the broker whose log is read does not answer.
+// next is an indexFunc that asks all brokers in parallel, and merges their pages. It fails if the main broker (x.own)
+// does not answer. Other brokers that do not answer are skipped.
 func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 	asked := append([]Log{x.own}, x.others...)
 	pages := make([][]uint64, len(asked))
@@ -52,7 +53,9 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 	x.others = nil
 	x.isUsed = true
 	var all []uint64
-	covered := uint64(math.MaxUint64) // every broker's page is complete up to this index
+	// Cut the merged page off at the lowest index at which any broker's page ends. Later results may still be
+	// incomplete.
+	covered := uint64(math.MaxUint64)
 	for i, page := range pages {
 		if errs[i] != nil {
 			continue

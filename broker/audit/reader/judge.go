@@ -71,7 +71,8 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	}
 
 	for _, dropped := range all {
-		// Report a failed access even if the filter drops it, because it may have been altered to evade the filter.
+		// If a grant or session failed verification, say so even if the filter excluded it. Someone may have altered it
+		// precisely to evade the filter.
 		if own[dropped].State == verdict.Failed {
 			reasons = append(reasons, own[dropped].Reasons...)
 		}
@@ -98,12 +99,12 @@ func Join(period, grants verdict.Verdict) verdict.Verdict {
 	return period.And(grants)
 }
 
-// judge returns the verdict on each of the accesses that the selection found.
+// judge verifies each of the given grants and sessions, and returns their verdicts.
 func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
 	verdicts := map[*summary.Access]verdict.Verdict{}
 	for _, group := range groupsOf(accesses, cmp.Or(x.auditLog.groupReports, groupReports)) {
-		// There is no need to search for extensions before the end of the period. An extension has the same user and
-		// role as its grant, so the query has already found those.
+		// Search for extensions of these grants only after the queried period. The query itself has found the earlier
+		// extensions, because they have the same user and role as the grants that they extend.
 		searched := cmp.Or(x.auditLog.Until, math.MaxInt64)
 		if x.auditLog.ID != "" {
 			searched = group[0].From
@@ -130,8 +131,8 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 	return verdicts, nil
 }
 
-// openAccess verifies a grant or session. A grant that is still running can be shown as "verified so far". That is
-// turned off for a revoked or returned grant, which should no longer be running on any host.
+// openAccess verifies a grant or session. Normally, a grant that is still running on a host can be shown as "verified
+// so far". A revoked or returned grant is never shown that way, because it should no longer be running anywhere.
 func openAccess(log *verify.Log, a *summary.Access, listed []verify.Listed) *verify.Access {
 	proven := log.Open(a.ID, listed)
 	if a.State == string(broker.PhaseRevoked) || a.State == string(broker.PhaseReturned) {
@@ -144,8 +145,9 @@ func isActivity(r statement.Report) bool {
 	return r.What == statement.SessionOpened || r.What == statement.CommandRan
 }
 
-// checkEndedEarly returns a reason for each host on which a grant may still have been in use during the period,
-// although it was revoked or returned before the period began.
+// checkEndedEarly checks the grants that were revoked or returned before the queried period. A host that never heard of
+// the end may still have accepted such a grant during the period. It returns a reason for an incomplete verdict for
+// each host where that cannot be ruled out.
 func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
 	verdicts, err := x.judge(x.auditLog.endedEarly)
 	for _, a := range x.auditLog.endedEarly {
@@ -160,8 +162,8 @@ func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
 	return found, err
 }
 
-// periodVerdict returns the verdict on the period as a whole, leaving out the listed grants and sessions. It covers the
-// log itself, its gaps, and the grants that were ended before the period but may still have been in use.
+// periodVerdict returns the part of a query's verdict that is not about any grant or session in the result. It covers
+// the log's integrity, gaps in the log, and grants that were ended before the period but may still have been in use.
 func (x *gatherer) periodVerdict(gaps Gaps) (verdict.Verdict, error) {
 	logs := x.auditLog.logs
 	unconfirmed, err := x.checkEndedEarly()

@@ -11,31 +11,33 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// keeper picks out those reports of one host that package hostverify needs in order to verify some grants or sessions.
-// For each, it keeps an unbroken run of reports. The run starts with the last report before the grant or session began,
-// and stops at the first report that proves that it is over.
+// keeper collects the reports from one host that package hostverify needs in order to verify some grants or sessions.
+//
+// For each grant or session, it keeps every report in a range. The range starts with the host's last report before the
+// access began, and ends with the first report that proves that the access is over.
 type keeper struct {
 	host     statement.HostName
-	waiting  []*subject // subjects that have not started yet, sorted by start
+	waiting  []*subject // the grants and sessions whose start the scan has not reached yet, sorted by start
 	open     []*watch
 	previous event.Event // the latest report, unless it has already been kept
 	kept     []event.Event
-	isRooted bool // the scan began early enough: no earlier report is needed
+	isRooted bool // the scan began early enough to see every report that is needed
 }
 
-// watch tracks a grant or session whose reports are being kept.
+// watch is a keeper's state for one grant or session, from when the scan reaches its start until the scan has passed
+// its end.
 type watch struct {
 	*subject
 	sessions map[string]bool // the IDs of the sessions that were opened under this access
-	// This grant was used for sudo in a session of another grant. Such a run can be reported after this grant's end, so
-	// the report of the end does not stop the scan.
+	// isShared means that this grant was used for sudo inside a login session of another grant. A host may report such
+	// a sudo run after it has reported this grant's end, so the scan must continue past that end.
 	isShared bool
 	isEnded  bool
 	closing  *hostverify.Closing
 }
 
-// newKeeper returns a keeper and the time at which its scan must start. The lead argument says how many seconds before
-// the first grant or session that is; 0 means the start of the log.
+// newKeeper returns a keeper, and the time at which to start scanning the log for it. The scan starts "lead" seconds
+// before the first grant or session, or at the start of the log if lead is 0.
 func newKeeper(host statement.HostName, subjects []*subject, lead statement.Seconds) (*keeper, statement.Time) {
 	k := &keeper{host: host, waiting: slices.SortedFunc(slices.Values(subjects), func(a, b *subject) int {
 		return cmp.Compare(a.start, b.start)
@@ -47,8 +49,10 @@ func newKeeper(host statement.HostName, subjects []*subject, lead statement.Seco
 	return k, max(1, k.waiting[0].start.Add(-lead))
 }
 
-// take is the hostScan callback that processes the host's next event. If the scan began too late to see the last report
-// before the first grant, it stops the scan and leaves isRooted false. The caller then retries from an earlier time.
+// take processes the host's next event, as the callback of a hostScan.
+//
+// The scan must begin early enough to include the host's last report before the first grant. If it did not, take stops
+// the scan and leaves k.isRooted false, and the caller retries from an earlier time.
 func (k *keeper) take(e event.Event) (isDone bool) {
 	r := claimedReport(e)
 	if r.Host != k.host {
@@ -56,7 +60,8 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 			k.kept = append(k.kept, e)
 		}
 		if _, isEnrolment := e.(*event.HostEnrolled); isEnrolment && memberOf(e) == k.host {
-			// A new machine reuses the IDs of break-glass and console sessions, so stop watching the old machine's.
+			// A new machine has enrolled under this name, and will reuse session IDs. So stop tracking the old
+			// machine's break-glass and console sessions.
 			k.open = slices.DeleteFunc(k.open, func(w *watch) bool {
 				return w.Kind != summary.ByGrant && e.Head().Index > w.last[k.host]
 			})
@@ -100,7 +105,7 @@ func (k *keeper) isDone() bool { return len(k.waiting)+len(k.open) == 0 }
 
 // result returns the events to keep, in order.
 func (k *keeper) result() []event.Event {
-	if k.previous != nil { // keep the last report of a host that has sent nothing since
+	if k.previous != nil { // The host has sent nothing since a grant or session began. Keep its last report from before then.
 		k.kept = append(k.kept, k.previous)
 		k.previous = nil
 	}

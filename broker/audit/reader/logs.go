@@ -128,8 +128,8 @@ func OpenCopy(ctx context.Context, config Config, name string, files fs.FS) (*Lo
 	return l, l.loadSaved()
 }
 
-// readCheckpoint reads the newest checkpoint. It returns an error when there is none to read, and sets Err when the
-// broker did not sign it.
+// readCheckpoint reads the log's newest checkpoint into r.Signed. It returns an error only if the checkpoint cannot be
+// read. If the checkpoint lacks a valid signature from the named broker, it sets r.Err instead.
 func (r *Log) readCheckpoint(chain policy.Chain, name statement.BrokerName) error {
 	text, err := r.Source(audit.PathCheckpoint)
 	if err != nil {
@@ -142,8 +142,8 @@ func (r *Log) readCheckpoint(chain policy.Chain, name statement.BrokerName) erro
 	return nil
 }
 
-// publishTimeout is how long to wait for a broker's checkpoint to catch up with another's, or to appear after the
-// broker starts.
+// publishTimeout is how long to wait for a broker to publish a checkpoint, when the broker is behind the others or has
+// just started.
 const publishTimeout = 5 * time.Second
 
 const pollInterval = publishTimeout / 100
@@ -160,9 +160,10 @@ func (r *Log) awaitCheckpoint(ctx context.Context, chain policy.Chain, name stat
 	return err
 }
 
-// AwaitNewest polls the checkpoints until one of them covers every event that the cluster has now. Brokers sign a
-// checkpoint a moment after each event. If no checkpoint catches up, the verdict is incomplete. It fails if the
-// cluster's rules version is too new.
+// AwaitNewest waits until some broker has signed a checkpoint that covers all of the cluster's current events, which
+// normally happens a moment after each event. If the wait times out, the verdict becomes incomplete.
+//
+// It returns an error if the cluster's rules version is too new for this release.
 func (l *Logs) AwaitNewest(ctx context.Context) error {
 	if l.client == nil {
 		return nil
@@ -186,8 +187,9 @@ func (l *Logs) AwaitNewest(ctx context.Context) error {
 	return nil
 }
 
-// await polls the checkpoints until enough brokers have signed at least size events, and reports whether they did so
-// within limit. It never waits for more brokers than have a valid checkpoint.
+// await waits until the given number of brokers ("enough") have signed a checkpoint of at least "size" events. It
+// returns false if the time limit passes first. If fewer brokers have a valid checkpoint at all, it waits only for
+// those.
 func (l *Logs) await(ctx context.Context, limit time.Duration, size uint64, enough int) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -225,9 +227,9 @@ func (l *Logs) longest() Log {
 	return slices.MaxFunc(valid, func(a, b Log) int { return cmp.Compare(a.Signed.Size, b.Signed.Size) })
 }
 
-// Checks builds the input to verifylog.Verify for one broker's log, including the other brokers' checkpoints and the
-// saved checkpoints. It leaves out brokers with a longer log, because that comparison is made when the longer log is
-// verified.
+// Checks builds the input to verifylog.Verify for one broker's log. The input includes the checkpoints to compare the
+// log with: those saved by earlier audits, and those of other brokers. A broker with a longer log is left out, because
+// the two logs are compared when the longer one is verified.
 func (l *Logs) Checks(of Log) verifylog.AuditLog {
 	checks := verifylog.AuditLog{Source: of.Source, Signed: of.Signed, Before: l.saved, Pinned: l.config.Chain(), Now: l.config.clock()}
 	for _, r := range l.reaching(0) {

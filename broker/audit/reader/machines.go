@@ -17,9 +17,10 @@ import (
 // up as a gap.
 type machine struct {
 	name            statement.HostName
-	enrolled        statement.Time   // when the machine first enrolled
-	hostverify.Term                  // the machine's latest enrolment
-	lastTally       *statement.Proof // the signed report count that was logged when the machine was removed
+	enrolled        statement.Time // when the machine first enrolled
+	hostverify.Term                // the machine's latest enrolment
+	// The machine's last signed statement of how many reports it had made. It was logged with the machine's removal.
+	lastTally *statement.Proof
 
 	progress
 }
@@ -28,12 +29,14 @@ type machine struct {
 type progress struct {
 	last  statement.Report // the report with the highest sequence number
 	heard statement.Time   // when the machine's last report was logged
-	// The time of the last report that was sent in order, which proves that all older reports had been sent.
+	// Some reports can overtake older ones. inOrder is the time of the last report that did not, so the machine has
+	// sent everything up to this time.
 	inOrder    statement.Time
-	hasTallies bool // the agent is new enough to sign a count of its reports
-	// The machine has sent all its reports from the period, as proved by a later report that it sent in order.
-	isClosed   bool
-	isUnrooted bool // the pass began too late to tell whether the period's first reports are missing
+	hasTallies bool // the host's agent is new enough to state how many reports it has made
+	// The machine has sent all its reports from the period, as proved by inOrder having reached the period's end.
+	isClosed bool
+	// The scan must be repeated from an earlier time, to tell whether reports from the start of the period are missing.
+	isUnrooted bool
 	gaps       []verdict.Reason
 }
 
@@ -61,7 +64,7 @@ func machinesIn(name statement.HostName, all hostverify.Machines, since, end sta
 type pass struct {
 	since, end statement.Time
 	from       statement.Time // the time at which the scan starts reading events
-	isLast     bool           // there will be no further pass that starts earlier
+	isLast     bool           // the final attempt; the scan will not be repeated from an earlier time
 }
 
 // see processes the next report that was logged under the machine's name.
@@ -73,14 +76,15 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 
 	missed := r.Sequence - m.last.Sequence - 1
 	from := cmp.Or(m.last.At, m.enrolled)
-	// The previous report is from after the period, but may have overtaken older reports. So date any gap from the last
-	// report that was sent in order.
+	// A gap normally begins at the previous report. But if that report is from after the period, it may have overtaken
+	// older reports. Let the gap then begin at the last report that was sent in order.
 	if from >= p.end {
 		from = m.inOrder
 	}
 	isLate := max(e.At, r.Created) >= p.since
-	// This is the first report that the scan has seen, so the lower numbers may just be from before the scan began. Use
-	// the brokers' count of missed reports instead.
+	// This is the first report of the machine in this scan. The reports with lower sequence numbers need not be
+	// missing, since they may have been logged before the scan began. So rely on e.Missed, the number that brokers
+	// found missing.
 	if m.last.Sequence == 0 && m.enrolled < p.from && missed > 0 {
 		m.isUnrooted = isLate && !p.isLast
 		missed = e.Missed
@@ -104,13 +108,14 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 	}
 }
 
-// maxSilence is the longest that a healthy host goes without a report, given that it reports its standing privileges
-// daily.
+// maxSilence is the longest that a healthy host goes without sending a report. Even an idle host reports once a day.
 const maxSilence = 2 * statement.Day
 
-// readReports scans the log, and passes each report to its machine's see method. The machines must be sorted by name.
-// The scan starts a few days before the period or, on the final attempt (isLast), at the oldest event. It never opens
-// the archive just to read events from before the period.
+// readReports scans the log for the machines' reports, and passes each to machine.see. The machines must be sorted by
+// name.
+//
+// The scan starts a few days before the queried period. If isLast is set, it starts at the oldest event instead. In
+// either case it skips archived events from before the period, to avoid opening the archive for them.
 func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool) error {
 	var earliest statement.Time
 	if first := s.log.First(); first > 0 && first < s.auditLog.Head.Size && len(all) > 0 {
@@ -129,8 +134,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 			all[n].progress = progress{}
 			p.from = min(p.from, all[n].Until)
 		}
-		// Start at least three days ago. The scan then sees a readiness report from every host, except hosts that were
-		// silent for two days.
+		// Start at least two days before the period, and at least three days before now. The scan then includes a
+		// readiness report from every host that was not silent for two days.
 		p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day)))
 		if isLast {
 			p.from = earliest
@@ -141,8 +146,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 	return s.scanHosts(scans, end.Add(maxSilence))
 }
 
-// scanOf returns a scan that reads the reports logged under one host name, and passes them to all machines that have
-// had that name.
+// scanOf returns a scan of one host name's reports. Several machines may have had that name over time, so the scan
+// offers each report to all of them.
 func (p pass) scanOf(machines []*machine) *hostScan {
 	return &hostScan{host: machines[0].name, since: p.from, take: func(e event.Event) bool {
 		reported, isReport := e.(*event.HostReported)
@@ -153,8 +158,9 @@ func (p pass) scanOf(machines []*machine) *hostScan {
 		for _, m := range machines {
 			m.see(p, reported, signed)
 		}
-		// Stop once each machine has sent all its reports from the period, or has been removed. Keep going past a
-		// removal while the machine's own reports still appear, which happens if the brokers' clocks were ahead.
+		// Stop once every machine has either sent all its reports from the period, or been removed. But continue for as
+		// long as a machine's reports still appear, even if they are dated after its removal. That happens if the
+		// brokers' clocks were ahead.
 		mayReportMore := func(m *machine) bool { return !m.isClosed && max(m.Until, m.heard) >= reported.At }
 		return !slices.ContainsFunc(machines, mayReportMore)
 	}}

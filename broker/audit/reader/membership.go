@@ -17,8 +17,9 @@ type membership struct {
 	all       *summary.Follower                    // nil until the events of every host have been read
 
 	// These maps are filled in when the events of every host are read.
-	loggedUnder map[statement.Hash]uint64          // the policy revision in force when each enrolment or removal was logged
-	tallies     map[statement.Key]*statement.Proof // the last signed report count of each removed machine
+	loggedUnder map[statement.Hash]uint64 // the policy revision in force when each enrolment or removal was logged
+	// For each removed machine, its last signed statement of how many reports it had made.
+	tallies map[statement.Key]*statement.Proof
 }
 
 func newMembership(s *Selection) *membership {
@@ -60,8 +61,9 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 	}
 	m.events[host] = found
 
-	// To verify a machine that was removed or dropped, we need the policy revision under which its events were logged.
-	// Only readAll finds that out.
+	// If a machine with this name was removed, or dropped from its pool, read the events of all hosts. Verifying that
+	// machine requires knowing which policy revision was in force at each of its events, and only readAll works that
+	// out.
 	if slices.ContainsFunc(found, isDeparture) {
 		err = m.readAll()
 	}
@@ -95,9 +97,9 @@ func (m *membership) readPlan(p plan) error {
 	events := map[statement.HostName][]event.Event{}
 	all := summary.NewFollower(m.selection.chain)
 	var newest uint64
-	// undated holds the messages seen since the last PolicyAdopted event. When revision N is adopted next, they are
-	// taken to have been logged under N-1. The last revision seen is not reliable, because a broker's index could omit
-	// revisions.
+	// undated holds the messages for which we do not know yet which policy revision was in force. If the next
+	// PolicyAdopted event is for revision N, the answer is N-1. Using the previous PolicyAdopted event would be
+	// unreliable, because a broker's index could have omitted revisions since then.
 	var undated []statement.Hash
 
 	err := m.selection.read(p, func(e event.Event) error {
@@ -174,6 +176,6 @@ func (s *Selection) hadIssuer() bool {
 	return false
 }
 
-// beforeAnyEvent is an Until that matches no event by time. A lookup with it returns only the events that it asks for
-// explicitly, such as enrolments or keys.
+// beforeAnyEvent is a time earlier than every event. Use it as a query's end time, so that the query returns only the
+// events that it asks for explicitly, such as enrolments or keys.
 const beforeAnyEvent statement.Time = 1

@@ -51,8 +51,9 @@ func (f *grantFinder) check(host statement.HostName, r statement.Report, isCover
 
 	switch isOpened, isFiled := f.grants[id.Stem()]; {
 	case isActivity(r) && !(isOpened && isCovered):
-	// A host also reports the end of grants that no longer select it. So an end reveals a missing grant only if its
-	// request was not found, and no host filter could have hidden the request.
+	// A report of a grant's end counts only if the log lacks even the request, because hosts also report the end of
+	// grants that no longer cover them. It does not count in a query for one host, which may have filtered the request
+	// out.
 	case r.What == statement.GrantEnded && !isFiled && f.Host == "":
 		what = "the end of"
 	default:

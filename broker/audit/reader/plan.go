@@ -44,7 +44,8 @@ func (s *Selection) plan() (plan, error) {
 	return p, err
 }
 
-// findPeriod returns the lookup for the question, and the index at which its period ends.
+// findPeriod converts the query's time range to a range of log indexes. It returns the query with that range, and the
+// index of the first event after the period.
 func (s *Selection) findPeriod(restores ...event.Header) (summary.Lookup, uint64, error) {
 	size := s.auditLog.Head.Size
 	first, errFirst := s.firstAt(s.Since, 0, restores...)
@@ -93,7 +94,7 @@ func (s *Selection) readAhead(p plan, take func(event.Event)) (err error) {
 	return err
 }
 
-// read calls take for the events of a plan, in order.
+// read reads the events that the plan p selects, in log order, and passes each to the take function.
 func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 	page := p.page
 	more := len(p.page) > 0
@@ -141,7 +142,9 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 
 	finder := *s
 	if start >= s.log.First() {
-		finder.across = nil // otherwise the lookup would open the archive for old provider keys
+		// Do not search the archive. The query below also matches identity providers' keys, and would open the archive
+		// just for those.
+		finder.across = nil
 	}
 	p, err := finder.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Keys: true})
 	if err != nil {
@@ -158,12 +161,12 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 	return restores, err
 }
 
-// firstAt returns the index of the first event at or after a time. If the time is zero, it returns the without
-// argument.
+// firstAt returns the index of the first event at or after the given time. If that time is zero, it returns the
+// "without" argument as a default.
 //
-// Event times normally only increase. But if the brokers' clocks were ahead, a restore sets the time back, and the
-// events that are dated too late then count as having happened at that restore. A caller that does not pass the
-// restores may get an index that is too low, but never one that is too high.
+// Event times normally only increase. The exception is a restore after the brokers' clocks were ahead, which sets the
+// time back. Earlier events with a later date are then treated as if they happened at that restore. If the caller does
+// not pass the restores, the result may be too low, but never too high.
 func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event.Header) (index uint64, err error) {
 	if at == 0 {
 		return without, nil

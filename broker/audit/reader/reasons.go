@@ -17,10 +17,11 @@ const (
 	IndexUnconfirmed  verdict.Code = "index-unconfirmed"   // fewer than a majority of brokers answered the index lookups
 	EventsNotChecked  verdict.Code = "events-not-checked"  // archived events were lost, or were not read
 	HostSilent        verdict.Code = "host-silent"         // a host may still hold reports from the period
-	PeriodNotCovered  verdict.Code = "period-not-covered"  // the period is in the future, or later than a copy of the log
-	GrantMissing      verdict.Code = "grant-missing"       // a host reports sessions of a grant that the log lacks
-	Restored          verdict.Code = "restored"            // a restore may have lost events of the period
-	LogFailed         verdict.Code = "log-failed"          // the log is altered, or contradicts a checkpoint
+	// The queried period is in the future, or a local copy of the log ends too early.
+	PeriodNotCovered verdict.Code = "period-not-covered"
+	GrantMissing     verdict.Code = "grant-missing" // a host reports sessions of a grant that the log lacks
+	Restored         verdict.Code = "restored"      // a restore may have lost events of the period
+	LogFailed        verdict.Code = "log-failed"    // the log is altered, or contradicts a checkpoint
 )
 
 // Verdict returns the verdict on the logs themselves, as far as they have been read.
@@ -31,7 +32,8 @@ func (l *Logs) incomplete(code verdict.Code, name, format string, args ...any) {
 	l.add(verdict.Reason{State: verdict.Incomplete, Code: code, Broker: name, Text: fmt.Sprintf(format, args...)})
 }
 
-// tolerateArchive turns an unreadable archive into a reason for "incomplete", and returns any other error.
+// tolerateArchive lets a query continue if the archive cannot be read. If err is ErrNeedsArchive, it marks the verdict
+// as incomplete and returns nil. It returns any other error unchanged.
 func (l *Logs) tolerateArchive(err error) error {
 	if !errors.Is(err, ErrNeedsArchive) {
 		return err
@@ -54,7 +56,8 @@ func failed(hint, format string, args ...any) error {
 	return &broker.Error{Kind: broker.Invalid, Hint: hint, Msg: fmt.Sprintf(format, args...), Err: ErrFailed}
 }
 
-// FailureOf returns the verdict that an error stands for, and false if it does not wrap ErrFailed.
+// FailureOf converts a verification error, one that wraps ErrFailed, into a "failed" verdict. It returns false for any
+// other error.
 func FailureOf(err error) (verdict.Verdict, bool) {
 	if !errors.Is(err, ErrFailed) {
 		return verdict.Verdict{}, false

@@ -21,7 +21,8 @@ type Recordings struct {
 	brokers []*brokerStore
 }
 
-// Recordings returns the recordings of the selected grants and break-glass sessions. It requires brokers, not a copy.
+// Recordings gives access to the session recordings of the selected grants and break-glass sessions. It needs a
+// connection to the brokers, and does not work on a local copy of the log.
 func (s *Selection) Recordings(ctx context.Context) (*Recordings, error) {
 	x, err := s.newGatherer(ctx)
 	if err == nil && verify.NeedsAdoptions(x.shared.Chain) {
@@ -48,8 +49,8 @@ func (x *gatherer) learnAdoptions() error {
 	return err
 }
 
-// input gathers what is needed to verify a grant or break-glass session. Until the next call, Stores works for its
-// recordings.
+// input collects the data that is needed to verify a grant or break-glass session. It also locates that access's
+// recordings on the brokers, so that the Stores method can read them until input is called again.
 func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, verify.Input, error) {
 	alone := []*summary.Access{a}
 	g, err := s.begin(alone, alone, a.From)
@@ -66,12 +67,11 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, 
 	return g, in, cmp.Or(err, ctx.Err())
 }
 
-// Each verifies the given grants and sessions, and calls take for each. It then does the same for the grants that
-// appear only in a broker's list of recordings. Inside take, the Stores method gives access to that grant's or
-// session's recordings.
+// Each verifies the given grants and sessions, and passes each one to the take function, which can call s.Stores to
+// read its recordings. It then does the same for any other grant of which a broker lists recordings.
 //
-// Each skips those that cannot have recordings, according to the policy and the hosts' reports, and returns their
-// number. The returned verdict covers the log, the period's hosts, and the skipped grants and sessions.
+// A grant or session is skipped if the policy and the hosts' reports show that it cannot have recordings. Each returns
+// how many were skipped, and a verdict that covers the log, the period's hosts, and everything that was skipped.
 func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take func(*verify.Access) error) (int, verdict.Verdict, error) {
 	gaps, err := s.gaps()
 	if err != nil {
@@ -92,7 +92,8 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 		reasons = append(reasons, verdicts[a].Reasons...)
 	}
 
-	// A recording of an unknown grant is a forgery, unless the audit log may have lost that grant.
+	// Handle recordings whose grant is not in the audit log. If the log may have lost that grant, the verdict is
+	// incomplete. Otherwise the recording is a forgery.
 	for _, id := range unlogged {
 		isLost, err := s.auditLog.mayHaveLost(listed[id])
 		if err != nil {
@@ -110,8 +111,8 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 	return len(skipped), Join(period, verdict.Of(reasons...)), err
 }
 
-// each calls take as described for Each. It returns the skipped accesses, and the IDs of the grants that have
-// recordings but are not in the audit log.
+// each verifies the grants and sessions that may have recordings, and passes them to the take function. It returns
+// those that it skipped, and the IDs of the grants that have recordings but are not in the audit log.
 func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, listed map[string][]statement.Time, gaps Gaps,
 	take func(*verify.Access) error) (skipped []*summary.Access, unlogged []string, err error) {
 	isAsked := map[string]bool{}
@@ -126,7 +127,8 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, liste
 		}
 		opened := openAccess(verify.NewLog(in), a, in.Listed)
 		opened.Recordings = slices.DeleteFunc(opened.Recordings, func(rec *verify.Recording) bool {
-			return rec.AllowedBy != a.ID && isAsked[rec.AllowedBy] // the recording is shown with the grant that allowed it
+			// Leave out a session that another of the given grants allowed. Its recording is shown with that grant.
+			return rec.AllowedBy != a.ID && isAsked[rec.AllowedBy]
 		})
 		return take(opened)
 	}
@@ -161,8 +163,8 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, liste
 	return skipped, unlogged, nil
 }
 
-// Accesses returns the selected accesses, each preceded by the grants that it extends, because their sessions continued
-// under it.
+// Accesses returns the selected grants and sessions. If a grant is an extension, the earlier grants that it extends are
+// inserted before it, because sessions that began under those grants continued under the extension.
 func (s *Recordings) Accesses() ([]*summary.Access, error) {
 	all, err := s.auditLog.Grants()
 	for i := 0; err == nil && i < len(all); {
@@ -173,7 +175,7 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 		}
 		var before []*summary.Access
 		if before, err = s.auditLog.ask(summary.Question{ID: extends, Host: s.auditLog.Host}).Grants(); broker.KindOf(err) == broker.Missing {
-			// The extended grant does not cover the selected host.
+			// Skip the earlier grant, because the query is for one host and that grant does not cover it.
 			i = i + 1
 			err = nil
 		}
@@ -182,9 +184,9 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 	return all, err
 }
 
-// mayBeRecorded reports whether any policy revision could have caused a grant or session to be recorded. A grant with
-// sudo runs counts even if its role is never recorded, because another grant of the same user can require those runs to
-// be recorded.
+// mayBeRecorded reports whether a grant or session could have session recordings, under any policy revision. A grant
+// that was used for sudo could have them even if its own role is never recorded, because another grant of the same user
+// can require those sudo runs to be recorded.
 func mayBeRecorded(chain policy.Chain, a *summary.Access) bool {
 	for doc := range chain.Versions(1, policy.TopicRole(a.Role), policy.TopicRecordings) {
 		if doc.Roles[a.Role].Record != policy.RecordNone ||

@@ -21,7 +21,7 @@ import (
 const (
 	maxListed     = 1_000_000
 	maxUnanchored = 10_000
-	maxPlaces     = 4 // how often a broker may list the same recording
+	maxPlaces     = 4 // how many entries with the same host and recording ID a broker may list
 )
 
 // brokerStore reads recording chunks through one broker. Each broker answers for the whole cluster, but all of them are
@@ -29,8 +29,9 @@ const (
 type brokerStore struct {
 	name   statement.BrokerName
 	client *api.Client
-	places map[recordingKey][]api.Recording // what the broker listed in the last call of Recordings.input
-	err    error                            // why this broker is no longer asked
+	// The broker's entries for each recording of the current grant or session. Recordings.input resets this map.
+	places map[recordingKey][]api.Recording
+	err    error // why this broker is no longer asked
 }
 
 type recordingKey struct {
@@ -38,9 +39,11 @@ type recordingKey struct {
 	id   statement.RecordingID
 }
 
-// listedGrants returns, by grant ID, the start times of the period's recordings on any broker. It asks all brokers,
-// so that a single broker cannot hide a grant. It ignores the query's user and role, because brokers do not list those
-// with a recording. It skips the newest recordings, whose grants may not be in the log yet.
+// listedGrants asks every broker for the recordings from the queried period, so that no single broker can hide a grant.
+// It returns the recordings' start times, by grant ID.
+//
+// It cannot filter by user or role, because a broker's list of recordings has neither. It skips the newest recordings,
+// whose grants may not be in the log yet.
 func (s *Recordings) listedGrants(ctx context.Context) map[string][]statement.Time {
 	q := s.auditLog.Question
 	grants := map[string][]statement.Time{}
@@ -76,8 +79,8 @@ func (s *Recordings) leave(ctx context.Context, b *brokerStore, err error) {
 	}
 }
 
-// list asks each broker for the recordings of a grant or break-glass session, and returns those that have no hash in
-// the audit log.
+// list asks each broker which recordings it has of a grant or break-glass session. Hosts normally report each
+// recording's hash to the audit log, and list returns only the recordings for which the log has no such report.
 func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed) {
 	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.auditLog.Host}
 	if g.Kind != summary.ByGrant {
@@ -137,7 +140,8 @@ func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session s
 	return session, err
 }
 
-// Stores returns the sources of a recording's chunks. The recording must belong to the access that was gathered last.
+// Stores returns the places on the brokers from which a recording's chunks can be read. The recording must belong to
+// the grant or session that was last passed to s.input.
 func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []verify.Store) {
 	for _, b := range s.brokers {
 		if rec.Under != "" && b.err == nil && b.places[recordingKey{rec.Host, rec.ID}] == nil {
@@ -151,8 +155,8 @@ func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []v
 	return all
 }
 
-// findUnder asks the broker for the host's recordings under the grant rec.Under, and adds them to b.places. It is
-// needed when one grant allowed a session, but the host stored the recording under a different grant.
+// findUnder locates a recording that the host filed under a different grant (rec.Under) from the grant that allowed the
+// session. It asks the broker for that other grant's recordings on the host, and adds them to b.places.
 func (b *brokerStore) findUnder(ctx context.Context, rec *verify.Recording) error {
 	seen := 0
 	known := maps.Clone(b.places)

@@ -21,10 +21,10 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Event is an event as a replay saw it.
+// Event is an audit log event, together with what the replay knew at that point, such as the policy in force.
 type Event = verifylog.Event
 
-// NoIndex stands for no event.
+// NoIndex is a placeholder for an event index, meaning that there is no such event.
 const NoIndex = tiles.NoIndex
 
 // Replay compares the brokers' logs, and replays every decision in the longest log. The callback gets every event
@@ -37,8 +37,9 @@ func (l *Logs) Replay(ctx context.Context, each func(Event)) (failedAt uint64, e
 	return l.replay(r, nil, each)
 }
 
-// replay verifies a log that Logs.agreed has returned. It starts after the given archive snapshot, or at the first
-// event if the snapshot is nil.
+// replay verifies a log by repeating its decisions. The caller must already have compared the log with other
+// checkpoints, using Logs.agreed. The replay starts after the given archive snapshot, or at the first event if the
+// snapshot is nil.
 func (l *Logs) replay(r Log, from *carryover.Carryover, each func(Event)) (failedAt uint64, err error) {
 	result, err := verifylog.Verify(verifylog.AuditLog{Source: r.Source, Signed: r.Signed, Pinned: l.config.Chain(),
 		Now: l.config.clock(), From: from}, each)
@@ -73,7 +74,8 @@ type History struct {
 	restores []event.Header
 }
 
-// Row is one row of a History. The rows of a batch share their event.
+// Row is one line in a History, normally for one event. An event with a batch of host reports gives one Row for each
+// report.
 type Row struct {
 	summary.Event
 	Logged     Event
@@ -103,7 +105,8 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 
 	for _, e := range log.events {
 		text, holds := signatures(e.Event, log.failedAt)
-		// A failure without an index means that the tree itself is wrong, so no event is proved to be in it.
+		// If verification failed without blaming a particular event, the Merkle tree itself is wrong. Then no event is
+		// proved to be in the log.
 		holds = holds && (log.err == nil || log.failedAt != NoIndex)
 		for row := range e.row.Each {
 			if row.Thread() == h.ID || row.Entry == id || (stem != "" && refusedStem(e.Event.Event) == stem) {
@@ -192,8 +195,9 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 	return log, nil
 }
 
-// addIfAbout adds an event to l if it is about the request or session with this id. The Follower remembers the requests
-// and sessions that it sees, so it is not shown the others. That keeps memory use independent of the log's size.
+// addIfAbout adds an event to l if the event is about the request or session with the given ID. Events about other
+// requests and sessions are not passed to the Follower f. It would remember them all, and memory use would grow with
+// the log.
 func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event) {
 	q := summary.Question{ID: id}
 	row := summary.Of(e.Event)
@@ -280,8 +284,8 @@ func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error
 	return l.Verdict(), nil
 }
 
-// checkUnused returns the verdict on a request that, according to the log, was never granted. The verdict is incomplete
-// if a host nevertheless reports a login or sudo run under it.
+// checkUnused checks that no host has reported a login or sudo run for a request that, according to the log, was never
+// granted. If a host has, the verdict is incomplete.
 func checkUnused(h History) verdict.Verdict {
 	for _, row := range h.Rows {
 		if r := row.Report(); r.Grant != "" && isActivity(r) {
@@ -292,8 +296,9 @@ func checkUnused(h History) verdict.Verdict {
 	return verdict.Of()
 }
 
-// checkRestores returns an incomplete verdict if a restore may have lost the grant of a request. That is so if the
-// request was pending in the backup, or if only hosts still report it.
+// checkRestores handles a request that has no grant in the log. It returns an incomplete verdict if a restore from
+// backup may have lost the grant. That is possible if the request was still pending in the backup, or if the request is
+// known only from host reports after the restore.
 func checkRestores(h History) verdict.Verdict {
 	first := h.Rows[0]
 	last := h.Rows[len(h.Rows)-1]

@@ -13,8 +13,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// This file fetches the hosts that the reports about one grant depend on, and no others. A broker gains nothing by
-// leaving one out: that host's reports are then unverified, and it cannot confirm an end.
+// This file fetches the enrolments of just those hosts that are needed to verify one grant's reports. A broker gains
+// nothing by withholding a host. That host's reports then stay unverified, and do not count as confirming the grant's
+// end.
 
 // fetchHosts fetches and verifies the hosts that match a filter.
 func (x *Reports) fetchHosts(ctx context.Context, filter api.HostFilter) error {
@@ -23,7 +24,9 @@ func (x *Reports) fetchHosts(ctx context.Context, filter api.HostFilter) error {
 		if len(filter.Names) == 0 {
 			return nil
 		}
-	} else if ctx.Value(hostListKey{}) != nil { // labels may select the whole fleet, so reuse the host list that the web server has already verified
+	} else if ctx.Value(hostListKey{}) != nil {
+		// A search by label may match the whole fleet. So reuse the host list that the web server has already verified;
+		// see WithHostList.
 		list, err := ReadHostList(ctx, x.client)
 		if err == nil {
 			maps.Copy(x.hosts, list.listed())
@@ -61,15 +64,16 @@ func (g *GrantReports) fetchScope(ctx context.Context) error {
 	return err
 }
 
-// fetchReporters fetches the hosts that reports claim to come from. fetchScope may have missed such a host, if it no
-// longer has the grant's labels or has returned to its pool since.
+// fetchReporters fetches the enrolments of the hosts that are named as the senders of reports. Fetching only the
+// grant's hosts (fetchScope) is not enough, because a sender may since have lost the grant's labels, or rejoined its
+// pool.
 func (g *GrantReports) fetchReporters(ctx context.Context, names []statement.HostName) error {
 	names = slices.DeleteFunc(names, func(name statement.HostName) bool {
 		_, invalid := statement.ParseHostName(string(name))
 		return invalid != nil || g.unverified[name] || g.hasHost(name)
 	})
-	// With many hosts, fetch all of the grant's hosts at once to avoid repeated searches. Brokers up to 0.3.0 answer
-	// every search with the whole host list.
+	// With many hosts, fetch all of the grant's hosts in one search. Repeated searches are especially costly with
+	// brokers up to 0.3.0, which send the whole host list each time.
 	if len(names) > 0 && len(g.hosts)+len(names) > ManyHosts {
 		if err := g.fetchScope(ctx); err != nil {
 			return err

@@ -52,7 +52,8 @@ type Reports struct {
 	findHosts func(context.Context, api.HostFilter) (client.FoundHosts, error)
 }
 
-// NewReports returns a reader for one command or page: all its grants share the hosts that it has fetched.
+// NewReports returns a Reports for use during one command or one web page. It caches the hosts that it fetches, and
+// reuses them for all grants.
 func NewReports(c *client.Client) *Reports {
 	return &Reports{client: c, hosts: map[statement.HostName]listedHost{}, findHosts: c.FindHosts}
 }
@@ -76,10 +77,10 @@ type GrantReports struct {
 	isClaimed bool // the grant is only the broker's claim; see UnverifiedGrant
 
 	isProved bool // the prove method has run
-	// The grant, with the most hosts and the longest window that it could have had. It is zero if nothing about the
-	// grant was verified.
+	// The grant. Where its hosts or its end are uncertain, this has the most hosts and the latest end possible. It is
+	// zero if nothing about the grant was verified.
 	grant    broker.Grant
-	revision uint64                      // the oldest revision that proves the grant
+	revision uint64                      // the oldest policy revision under which the grant proof is valid
 	covers   func(hostverify.Host) error // checks that a host could have honoured the grant
 	unproved []verdict.Reason
 	named    []statement.HostName // the hosts that the grant names or selects; cached by mustConfirm
@@ -109,7 +110,8 @@ func (x *Reports) OfID(id broker.GrantID) *GrantReports {
 	return &GrantReports{Reports: x, id: id, seen: map[statement.Hash]bool{}, unverified: map[statement.HostName]bool{}}
 }
 
-// prove works out which hosts could have honoured the grant.
+// prove verifies the grant's request and approvals, once, to find out which hosts the grant covered. It sets g.grant
+// and g.covers.
 func (g *GrantReports) prove(ctx context.Context) {
 	if g.isProved {
 		return
@@ -127,7 +129,8 @@ func (g *GrantReports) prove(ctx context.Context) {
 		return
 	}
 
-	// The client may have proved the grant earlier, with a key that the identity provider has since withdrawn.
+	// Verification failed, so fall back on r.Grant if it is set. The client may have verified that earlier, with a key
+	// that the identity provider has since withdrawn.
 	reason := g.reason(GrantUnverified, "", "cannot verify which hosts %s was approved for: %v", g.id, err)
 	if r.Grant == nil {
 		g.unproved = []verdict.Reason{reason}
@@ -142,8 +145,8 @@ func (g *GrantReports) prove(ctx context.Context) {
 
 	g.grant = *r.Grant
 	if slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Unverified != nil }) {
-		// Assume all the hosts and time that were requested. An approval can reduce them, but an unverified approval
-		// may be forged.
+		// Assume that the grant has all the hosts and the full duration that were requested. An approver can grant
+		// less, but we cannot rely on that here, because an unverified approval may be forged.
 		g.grant.Hosts = r.Hosts
 		g.grant.Labels = r.Labels
 		g.grant.Until = max(g.grant.Until, g.grant.From.Add(r.Duration))
@@ -197,14 +200,14 @@ func (g *GrantReports) fetchPage(ctx context.Context, deadline time.Time) (api.A
 	return g.brokers.Activity(ctx, g.id, g.after)
 }
 
-// SkipEnds makes ReadActivity leave out the reports that the grant has ended, which can be many because every host
-// sends one. ReadEnd needs those reports, so call it before SkipEnds.
+// SkipEnds makes ReadActivity leave out the hosts' reports that the grant has ended. There can be many, because every
+// host sends one. ReadEnd needs those reports, so do not call ReadEnd after SkipEnds.
 func (g *GrantReports) SkipEnds() { g.skipsEnds = true }
 
 // ShowProgress advances a progress bar by each signed message that is checked from now on.
 func (g *GrantReports) ShowProgress(p Progress) { g.progress = p }
 
-// shownReport is a report as a broker shows it, and the result of verifying it.
+// shownReport is a host's report that a broker has returned, together with the result of verifying it.
 type shownReport struct {
 	proof  statement.Proof
 	host   statement.HostName
@@ -268,7 +271,8 @@ func (g *GrantReports) verifyFrom(trust hostverify.Trust, name statement.HostNam
 	}
 }
 
-// add keeps a report if a host of the grant signed it, and otherwise notes why not, once for each host.
+// add stores a report that passed verification. For a report that failed, it stores the error instead, but only the
+// first error for each host.
 func (g *GrantReports) add(r *shownReport) {
 	switch hash := r.proof.Hash(); {
 	case g.seen[hash]:
@@ -283,16 +287,19 @@ func (g *GrantReports) add(r *shownReport) {
 	}
 }
 
-// Activity is the reports about a grant that one broker shows and that its hosts have signed.
+// Activity holds the hosts' reports about one grant. They were fetched from a single broker, and their signatures have
+// been verified.
 type Activity struct {
 	Reports []statement.Report // oldest first, with batches unpacked
 
-	// Verdict is at best incomplete, with the reason LogNotRead. A host numbers its reports in one sequence for all
-	// grants, so one grant's reports cannot show that none is missing. That takes the whole log.
+	// The verdict is never better than "incomplete" (LogNotRead), because the broker could have left out reports.
+	// Sequence numbers would not reveal that here, since a host uses one sequence for all grants. Only reading the
+	// whole audit log would.
 	Verdict verdict.Verdict
 }
 
-// ReadActivity returns what the grant's hosts have reported. Whatever could not be read is a reason in the verdict.
+// ReadActivity returns what the grant's hosts have reported. It returns no error: if some reports could not be read,
+// the result's verdict says so.
 func (g *GrantReports) ReadActivity(ctx context.Context) Activity {
 	err := g.fetch(ctx)
 	reasons := slices.Concat(g.unproved, g.refused)
@@ -316,8 +323,8 @@ type Earlier struct {
 	Verdict        verdict.Verdict `json:"verdict"`
 }
 
-// ReadEarlier returns what an approver sees of the requester's earlier grants. The error is of kind Missing if brokers
-// are too old, or do not show it to this user.
+// ReadEarlier returns what the requester did under their earlier grants, for display to an approver. The error is of
+// kind broker.Missing if the brokers are too old, or do not let this user see that history.
 func (x *Reports) ReadEarlier(ctx context.Context, r client.Request) (Earlier, error) {
 	found, err := x.client.Earlier(ctx, r)
 	if err != nil {

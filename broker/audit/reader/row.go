@@ -19,7 +19,8 @@ import (
 // This file checks the row that is displayed for a grant or session against the signed messages. The check is needed
 // because the row is built from unsigned fields, which brokers add to the events.
 
-// checkRow returns what is wrong with a row.
+// checkRow checks the summary that is displayed for a grant or session against the signed messages, and returns the
+// discrepancies.
 func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *verify.Access) (found []verdict.Reason, _ error) {
 	if proven.From == 0 { // the access could not be verified, and its own verdict says why
 		return nil, nil
@@ -47,15 +48,16 @@ func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *
 	return found, nil
 }
 
-// reportKey identifies a host report. Reports in the same batch can have the same key.
+// reportKey is a map key for matching host reports. It is not quite unique: two reports that were sent in the same
+// batch can have the same key.
 type reportKey struct {
 	host     statement.HostName
 	sequence uint64
 	at       statement.Time
 }
 
-// countUnlisted returns how many verified host reports about a grant or session are missing from own, the events that
-// are displayed for it.
+// countUnlisted returns how many of the verified host reports about a grant or session would not be displayed. The
+// "own" argument lists the events that are displayed.
 func countUnlisted(row *summary.Access, own []event.Event, proven *verify.Access) (n int) {
 	listed := map[reportKey]bool{}
 	for _, e := range own {
@@ -65,7 +67,8 @@ func countUnlisted(row *summary.Access, own []event.Event, proven *verify.Access
 	}
 
 	for _, r := range proven.Reports() {
-		// A reinstalled host reuses session ids, so a session's reports must also fall within its time.
+		// For a break-glass or console session, count only reports from while it was open. Others belong to a different
+		// session with the same ID, since a reinstalled host reuses IDs.
 		isOwn := proven.Grant != nil || (r.At >= row.From && r.At <= cmp.Or(row.EndedAt, broker.Never))
 		if isOwn && r.What != statement.GrantEnded && !listed[reportKey{r.Host, r.Sequence, r.At}] {
 			n++
@@ -74,7 +77,8 @@ func countUnlisted(row *summary.Access, own []event.Event, proven *verify.Access
 	return n
 }
 
-// eventsOf returns the events that an eventcheck.Access needs.
+// eventsOf returns the events of a grant or session, and the events that revoked it as a side effect, such as a key
+// block. They are the input for eventcheck.Access.
 func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err error) {
 	addRequest := func(id broker.GrantID) statement.Proof {
 		filed, errRead := g.findRequest(id)
@@ -94,8 +98,9 @@ func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err 
 		err = cmp.Or(err, errRead)
 		causes = append(causes, cause)
 		if ended := summary.SubjectOf(cause).Stem; ended != "" {
-			// The cause may have ended an earlier grant that this one extends. Extends walks back to that grant, and
-			// addRequest adds each request on the way to causes. The result is not needed.
+			// The cause may be the end of an earlier grant that this grant extends. Call Extends only for its side
+			// effect: as it follows the extensions back to that grant, addRequest appends each request to the causes
+			// slice.
 			eventcheck.Extends(broker.GrantID(a.ID), ended.Grant(), addRequest)
 		}
 	}
@@ -118,9 +123,11 @@ func (g *gathering) findRequest(id broker.GrantID) (event.Event, error) {
 	return g.auditLog.event(found[0].Events[0])
 }
 
-// findCause searches backwards for the signed message that caused an event, and returns nil if there is none. Brokers
-// log all the effects of one message together, with the same time. A block can end many grants, so results are cached
-// and the search stops at an event whose cause is known.
+// findCause returns the event with the signed message that caused the given event, or nil if there is none. It searches
+// backwards through the events with the same time, because brokers log all effects of a message together.
+//
+// One key block can end many grants. So results are cached, and the search stops at the first event whose cause is
+// already known.
 func (x *gatherer) findCause(of event.Header) (event.Event, error) {
 	for index := of.Index; index > 0 && x.causes[of.Index] == nil; index-- {
 		e, err := x.auditLog.event(index - 1)

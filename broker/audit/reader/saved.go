@@ -51,7 +51,9 @@ func (l *Logs) loadSaved() (err error) {
 	return err
 }
 
-// Save saves the checkpoint of a log that was verified with Checks, unless a newer one of that epoch was saved before.
+// Save stores a broker's checkpoint on this computer, so that later audits can compare the log with it. The log must
+// have passed verifylog.Verify with the input from l.Checks. Save does nothing if a checkpoint at least as new is
+// already stored for that broker and epoch.
 func (l *Logs) Save(signed audit.Signed, epoch uint64) error {
 	for _, old := range l.saved {
 		if old.Broker == signed.Broker && old.Epoch == epoch && old.Size >= signed.Size {

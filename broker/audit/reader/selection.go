@@ -18,12 +18,13 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Selection is the part of the audit log that answers a question. Every event that it reads is proved to be covered by
-// a broker's signed checkpoint. It does not replay decisions, as audit verify does. Each and Grants check no signatures
-// of users or hosts either; Answer and EachVerified do.
+// Selection runs a query against the audit log. It proves that every event that it reads is covered by a broker's
+// signed checkpoint. Unlike "pim-ssh audit verify", it does not replay the brokers' decisions.
 //
-// The brokers' indexes say which events to read, but whether an event matches is decided here. So an index cannot add
-// an event, and an event is hidden only if every index omits it.
+// The methods Answer and EachVerified also check the signatures of users and hosts. The methods Each and Grants do not.
+//
+// The brokers' indexes only suggest which events to read, and the Selection itself decides whether each one matches. So
+// a broker cannot add an event to the result, and an event stays hidden only if every broker omits it.
 type Selection struct {
 	summary.Question
 	NoIndex bool // scan the log instead of using the brokers' indexes
@@ -47,7 +48,8 @@ type Selection struct {
 	statuses hostStatuses // the hosts' statuses, fetched before the log was read
 	missing  *grantFinder // finds grants that the log lacks; set by the last call of the Grants method
 
-	// Grants that ended early before the period, but whose windows reach into it. The method Grants leaves them out.
+	// Grants that were revoked or returned before the queried period, but would otherwise have lasted into it. They are
+	// not in the result of the Grants method.
 	endedEarly []*summary.Access
 }
 
@@ -103,14 +105,15 @@ func (s *Selection) Basis() Basis {
 	return b
 }
 
-// ask returns the selection for another question.
+// ask returns a copy of s that runs a different query against the same log.
 func (s *Selection) ask(q summary.Question) *Selection {
 	other := *s
 	other.Question = q
 	return &other
 }
 
-// CheckID refuses what cannot be the id of a grant or of a break-glass or console session. It accepts "".
+// CheckID checks that an ID has the syntax of a grant ID, or of the ID of a break-glass or console session. An empty ID
+// passes too.
 func CheckID(id string) error {
 	if id == "" {
 		return nil
@@ -159,20 +162,20 @@ func (s *Selection) checkNames() error {
 	return nil
 }
 
-// Each calls take for each matching row, in order, until take returns an error. A batch of reports is one event with
-// many rows.
+// Each calls take with each matching event and its summary, in order, until take returns an error. If an event is a
+// batch of host reports, take is called once for each matching report.
 func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	p, err := s.plan()
 	if err != nil {
 		return err
 	}
-	// Without an index, stop reading at the end of the period. A query for one host must read on, because the host may
-	// have enrolled after the period.
+	// When scanning without an index, stop at the end of the period. A query for one host is an exception. It must find
+	// that host's enrolment, which may come after the period.
 	if p.index == nil && !s.Late && s.Host == "" {
 		p.stop = p.end
 	}
-	// Without an index, skip the events that are too old to belong to a grant in the period. A query for one host must
-	// read from the start, because the host may have got its labels long ago.
+	// When scanning without an index, skip the events that are too old to belong to any grant in the period. A query
+	// for one host is an exception. It needs that host's labels, which may have been set long ago.
 	if p.index == nil && s.Host == "" && s.Since != 0 {
 		if p.start, err = s.firstAt(max(1, s.Since.Add(-policy.MaxWindow-statement.Day)), 0); err != nil {
 			return err
@@ -271,8 +274,9 @@ func (s *Selection) explainMissing() error {
 		s.ID, summary.Some(a.Scope(), ","), a.From)
 }
 
-// checkEmpty checks whether an empty result is due to a mistyped host or directory user. Only the audit log can tell,
-// because the policy lists neither.
+// checkEmpty is called when a query matches nothing. It returns an error if the query names a host or an SSO user that
+// the audit log has never seen, which suggests a typo. The policy cannot be used for this check, because it lists
+// neither.
 func (s *Selection) checkEmpty(f *summary.Follower) error {
 	if s.Host != "" && !f.Knows(s.Host) {
 		return broker.Refusef(broker.Missing, "pim-ssh host list", "no host named %s was ever enrolled", s.Host)

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// signatures describes who signed an event's message, and reports whether the event verifies. failed is the index of
-// the first event in the log that failed verification.
+// signatures returns a text for display that says who signed an event's message, and reports whether the event passed
+// verification. The "failed" argument is the index of the log's first event that did not pass.
 func signatures(e verifylog.Event, failed uint64) (text string, holds bool) {
 	proof, signed := event.ProofOf(e.Event)
 	switch {

@@ -16,15 +16,15 @@ import (
 // made it up. It is not a client.Request, so it can be shown and ended, but never approved or used to log in.
 type UnverifiedGrant struct {
 	Stem broker.Stem
-	// The unverified request. A grant's ID is the hash of its request, so a real grant with this ID cannot have more
-	// hosts or time than this.
+	// The grant's request, unverified. It still gives an upper bound on the grant's hosts and duration, because the
+	// grant's ID is the hash of this request.
 	Claimed statement.Request
 	View    api.GrantView
 	Cause   error
 }
 
-// AsUnverified returns a broker's view of a grant as an UnverifiedGrant. The cause argument is the error from verifying
-// the grant. The result is false unless that error is a missing identity provider key.
+// AsUnverified wraps a grant that could not be verified because an identity provider's key is missing. The cause
+// argument is the verification error. If the error has any other reason, AsUnverified returns false.
 func AsUnverified(view api.GrantView, cause error) (UnverifiedGrant, bool) {
 	if !errors.Is(cause, idtoken.ErrNoKey) {
 		return UnverifiedGrant{}, false
@@ -55,9 +55,9 @@ func (u UnverifiedGrant) IsOpen() bool {
 	return u.View.Phase == broker.PhaseActive || u.View.Phase == broker.PhaseWaiting
 }
 
-// OfUnverified returns the reports about an unverified grant. It assumes that the grant has all the requested hosts and
-// the latest possible end. Otherwise a broker could claim that a host need not confirm the end, or that the window is
-// already over.
+// OfUnverified is like Reports.Of, for a grant that could not be verified. It assumes that the grant covers all
+// requested hosts, and lasts as long as the request allows. If it used the broker's data instead, the broker could hide
+// a host that must confirm the grant's end, or pretend that the grant has expired.
 func (x *Reports) OfUnverified(u UnverifiedGrant) *GrantReports {
 	r := u.Claimed
 	widest := broker.Grant{ID: u.Stem.Grant(), Person: r.Person, Role: r.Role, Hosts: r.Hosts, Labels: r.Labels,

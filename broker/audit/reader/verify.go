@@ -34,8 +34,9 @@ type Result struct {
 	Event      *uint64               `json:"event"` // the event with the first problem, or null
 	Why        string                `json:"why"`
 
-	From      uint64    `json:"from,omitzero"`    // the index of the first event that was verified
-	IsArchive bool      `json:"archive,omitzero"` // this result is for the archive, and Record is its location
+	From uint64 `json:"from,omitzero"` // the index of the first event that was verified
+	// This result is for the archive instead of a broker's log. The Record field then has the archive's location.
+	IsArchive bool      `json:"archive,omitzero"`
 	Damaged   []Damaged `json:"damaged,omitempty"`
 	Periods   int       `json:"-"` // the number of periods in the archive
 
@@ -70,7 +71,9 @@ func (v *Result) blame(err error) {
 func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result) error) error {
 	// Wait for all brokers, because each publishes its checkpoints independently.
 	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All))
-	if r := l.longest(); r.Err == nil && l.compareBrokers(r) == nil { // a contradiction is reported below, with its log
+	// Wait for a majority only if the brokers' logs agree. If they do not, the loop below reports that for the log
+	// concerned.
+	if r := l.longest(); r.Err == nil && l.compareBrokers(r) == nil {
 		l.confirm(ctx, r)
 	}
 
@@ -132,8 +135,9 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 
 	isUnread := errors.Is(err, event.ErrUnknownVersion) || broker.KindOf(replayError(r, err)) == broker.Unavailable
 	isDamaged := strings.Contains(err.Error(), tiles.BeingRepaired)
-	// If the log could not be read, return that error instead of a failed verdict. But a log whose checkpoint
-	// contradicts another broker's has failed in any case.
+	// If the broker was unavailable or its log is too new for this release, return an error instead of a "failed"
+	// verdict. But the verdict is still "failed" if the broker says that its log is damaged, or if its checkpoint
+	// contradicts another broker's.
 	if isUnread && !isDamaged && x.compareBrokers(r) == nil {
 		return v, replayError(r, err)
 	}
@@ -175,8 +179,8 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 	return cmp.Or(err, whole.CheckHosts())
 }
 
-// DescribeRestore describes a restore from backup for users. It names the operator who made the restore, because only
-// that operator could have left events out of the restored log.
+// DescribeRestore returns a sentence for display that describes a restore from backup. It names the operator who made
+// the restore, since that operator alone could have used it to remove events from the log.
 func DescribeRestore(r verifylog.Restored) string {
 	text := fmt.Sprintf("epoch %d begins at event %d: %s restored the brokers from a backup: %s", r.Epoch, r.Index, r.Person, r.Why)
 	if r.Despite != "" {

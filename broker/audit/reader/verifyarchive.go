@@ -17,8 +17,8 @@ import (
 // soundPeriods holds the archive's periods that passed verification.
 type soundPeriods struct {
 	archive *archive.Archive // nil if no archive was read
-	// The cumulative result up to the end of each period, keyed by the log's size there. It starts again from zero
-	// after a period whose events were lost.
+	// Running totals of the verification results, keyed by the log's size at the end of each period. The totals restart
+	// at zero after a period whose events were lost.
 	upTo map[uint64]verifylog.Verified
 }
 
@@ -72,8 +72,8 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 	}
 
 	result, problems := archiveResult(at, a.Newest(), sum, damage)
-	// A host reports that it was shown a different log. A later restore can explain that, so also get the restores that
-	// are not archived yet.
+	// In an archived report, a host says that it saw a log that differs from this one. A later restore from backup
+	// could explain that, so also get the restores from the part of the log that is not archived yet.
 	if sum.CheckHosts() != nil {
 		x := verifier{Logs: l, archived: sound}
 		if live, err := x.verify(ctx, l.longest()); err == nil {
@@ -108,8 +108,8 @@ func warnOfUnfinished(ctx context.Context, c Config, a *archive.Archive) {
 	}
 }
 
-// checkBelongs returns Damage if the archive has events that are not in the log. A copy of a log may be shorter than
-// the archive.
+// checkBelongs checks that every archived event is also in the log r. If not, it returns an error of type
+// archive.Damage. A local copy of a log (isCopy) is allowed to end before the archive does.
 func checkBelongs(a *archive.Archive, r Log, isCopy bool) error {
 	if r.Err != nil {
 		return nil // the log's own verdict reports this error
@@ -127,7 +127,7 @@ func checkBelongs(a *archive.Archive, r Log, isCopy bool) error {
 	return nil
 }
 
-// addVerified combines the results for two consecutive ranges of events.
+// addVerified adds up the verification results of two consecutive parts of the log, such as two archive periods.
 func addVerified(before, next verifylog.Verified) verifylog.Verified {
 	next.Events = next.Events + before.Events
 	next.Statements = next.Statements + before.Statements
@@ -154,8 +154,8 @@ func archiveResult(at string, newest archive.Period, sum verifylog.Verified, dam
 	return v, problems
 }
 
-// before returns the archive snapshot from which to verify a log, and the result for the events before that snapshot.
-// The result is zero if those events were not verified.
+// before returns the archive snapshot at which the verification of a broker's log should start. It also returns the
+// result of verifying the archived events up to that snapshot, which is zero if they were not verified.
 func (s soundPeriods) before(ctx context.Context, r Log) (*carryover.Carryover, verifylog.Verified, error) {
 	if s.archive != nil && s.archive.CheckHas(r.dropped.Size) == nil {
 		p := s.archive.Within(r.dropped.Size)

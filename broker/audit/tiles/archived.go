@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/audit"
 )
 
-// IsBefore reports whether the named bundle or tile was already full at the given size of the audit log. The name may
-// also refer to a partial version of the file.
+// IsBefore reports whether the named bundle or tile covers only events whose index is below size. The name of a partial
+// file is treated as the name of the full file.
 func IsBefore(size uint64, name string) bool {
 	t, err := parsePath(name)
 	return err == nil && t.L < 8 && uint64(t.N) < size>>(audit.TileHeight*(max(t.L, 0)+1))

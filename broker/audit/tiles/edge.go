@@ -17,7 +17,8 @@ type Edge struct {
 	Tiles             map[string][]byte `json:"tiles"` // the contents of the partial tiles, by path
 }
 
-// Edge returns the edge of a tree that ends with a full bundle.
+// Edge returns the data that is needed to continue the tree without its leaves: the tree head and the partial tiles.
+// The tree's size must be a multiple of audit.Width.
 func (t *Tree) Edge() (Edge, error) {
 	if t.size%audit.Width != 0 {
 		return Edge{}, fmt.Errorf("%d events are not a whole number of bundles", t.size)
@@ -26,8 +27,8 @@ func (t *Tree) Edge() (Edge, error) {
 	return edgeOf(head, t)
 }
 
-// EdgeAt returns the edge after the first size leaves, which must be a whole number of bundles. The tiles that it reads
-// are verified against head.
+// EdgeAt is like Tree.Edge, but for a stored log as it was at an earlier size, which must be a multiple of audit.Width.
+// It reads the tiles from source, and verifies them against the given tree head.
 func EdgeAt(source audit.Source, head statement.LogHead, size uint64) (Edge, error) {
 	hashes := audit.ProvenHashes(head, source)
 	root, err := tlog.TreeHash(int64(size), hashes)
@@ -51,7 +52,7 @@ func edgeOf(head statement.LogHead, hashes tlog.HashReader) (Edge, error) {
 	return edge, nil
 }
 
-// Check verifies that the edge's tiles match its tree head.
+// Check verifies that the hashes in e.Tiles lead to the Merkle root in e.LogHead.
 func (e Edge) Check() error {
 	if e.Size == 0 || e.Size%audit.Width != 0 || e.Size > audit.MaxSize || len(e.Tiles) != len(Partials(e.Size)) {
 		return fmt.Errorf("%d events with %d tiles do not form a valid edge of an audit log", e.Size, len(e.Tiles))
@@ -64,8 +65,8 @@ func (e Edge) Check() error {
 	return nil
 }
 
-// Over returns a source that serves the edge's tiles, and reads all other files from the given source, which may be
-// nil.
+// Over overlays e.Tiles on another source. The returned source looks for a file in e.Tiles first, and then in the other
+// source, if that is not nil.
 func (e Edge) Over(other audit.Source) audit.Source {
 	return func(name string) ([]byte, error) {
 		if data, has := e.Tiles[name]; has {

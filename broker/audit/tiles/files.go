@@ -52,7 +52,8 @@ func FromFS(files fs.FS) audit.Source {
 	}
 }
 
-// cutFromWider reads a partial tile that has since been replaced by a wider one.
+// cutFromWider reconstructs a partial tile whose file no longer exists because the log has grown. It reads a later,
+// longer version of the same tile, and truncates it.
 func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
 	asked := t.W
 	full := t
@@ -83,7 +84,7 @@ func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
 	return nil, fmt.Errorf("%s: %w", audit.TilePath(t), fs.ErrNotExist)
 }
 
-// cut returns the first t.W hashes or leaves of a wider tile.
+// cut truncates the data of a tile or bundle to its first t.W hashes or events.
 func cut(t tlog.Tile, data []byte) ([]byte, error) {
 	if t.L >= 0 {
 		return data[:min(len(data), t.W*tlog.HashSize)], nil

@@ -19,11 +19,12 @@ type File struct {
 // partial bundle, because a bundle is always written whole.
 func First(size uint64) uint64 { return size - size%audit.Width }
 
-// Grow appends leaves to an audit log, and returns the new head and the files to write. The caller must write all of
-// them before it publishes a checkpoint that covers them.
+// Grow appends leaves to an audit log, and returns the new tree head and the files to write. The caller must write all
+// the files before it publishes a checkpoint for the new head.
 //
-// The first leaf must have the index First(old.Size). The existing log is read from source and checked against the old
-// head. It is an error if a leaf differs from the one that the log already has at that index.
+// The leaves must begin at index First(old.Size), and so must repeat those in the log's last, partial bundle. It is an
+// error if a repeated leaf differs from the stored one. The existing log is read from source, and checked against the
+// old head.
 func Grow(old statement.LogHead, source audit.Source, leaves [][]byte) (statement.LogHead, []File, error) {
 	head, files, err := GrowTiles(old, source, First(old.Size), leaves)
 	if err != nil {
@@ -32,7 +33,8 @@ func Grow(old statement.LogHead, source audit.Source, leaves [][]byte) (statemen
 	return head, append(files, bundles(First(old.Size), leaves)...), nil
 }
 
-// GrowTiles is Grow without the bundles, so the leaves may begin at any index up to the old size.
+// GrowTiles is like Grow, but returns only the hash tiles, and not the bundles of events. So the leaves need not begin
+// at the start of a bundle: their first index may be anything up to old.Size.
 func GrowTiles(old statement.LogHead, source audit.Source, first uint64, leaves [][]byte) (statement.LogHead, []File, error) {
 	size := first + uint64(len(leaves))
 	if first > old.Size || size < old.Size || size > audit.MaxSize {

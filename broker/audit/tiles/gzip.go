@@ -36,7 +36,7 @@ func Compress(to []byte, level int, leaves ...[]byte) []byte {
 	if isPooled {
 		w.Reset(out)
 	} else {
-		w, _ = gzip.NewWriterLevel(out, level) // the level is valid, since it has a pool
+		w, _ = gzip.NewWriterLevel(out, level) // cannot fail, because an invalid level would have panicked when indexing writers
 	}
 
 	for _, leaf := range leaves { // writes to a bytes.Buffer cannot fail

@@ -16,9 +16,11 @@ type fetching struct {
 	data chan []byte // closed without a value after an error
 }
 
-// Prefetch wraps a source for a single goroutine that reads an audit log in order. After each tile or bundle, it
-// fetches the next full files in the background from the remote source, which must be safe for concurrent use. If a
-// prefetch fails, the file is read from the main source, so the caller never sees errors from the remote source.
+// Prefetch speeds up reading an audit log in order. After each tile or bundle is read, it fetches the next full files
+// in the background. Only one goroutine may use the result.
+//
+// The background fetches use the "remote" argument, which must be safe for concurrent use. If one of them fails, its
+// error is ignored, and the file is read from the "source" argument instead.
 func Prefetch(source, remote audit.Source, size uint64) audit.Source {
 	var queue []fetching
 	return func(name string) (data []byte, err error) {

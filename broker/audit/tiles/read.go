@@ -82,8 +82,8 @@ func readBundle(source audit.Source, n, width uint64) ([][]byte, error) {
 	return leaves, nil
 }
 
-// levelTiles returns the tiles on one level of a tree, except the tiles that were already full at the earlier of the
-// two sizes.
+// levelTiles returns the tiles on one level of a tree that has "size" leaves. It skips the tiles that were already full
+// when the tree had "from" leaves.
 func levelTiles(from, size uint64, level int) []tlog.Tile {
 	hashes := size >> (audit.TileHeight * level)
 	var all []tlog.Tile
@@ -118,7 +118,7 @@ func readLeafHashes(source audit.Source, from, size uint64) ([]tlog.Hash, error)
 func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 	tiles := TreeAfter(tree.from, nil)
 	for _, leaf := range stored {
-		_ = tiles.addHash(leaf) // cannot fail; see Add
+		_ = tiles.addHash(leaf) // cannot fail, because all hashes that it needs are in memory
 	}
 	signed, _ := tiles.Head(head.Size)
 

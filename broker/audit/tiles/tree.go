@@ -9,14 +9,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Tree is the Merkle tree over leaves, in memory: 64 bytes for each leaf that was added. The zero Tree is empty.
+// Tree is an in-memory Merkle tree. It stores only hashes, which take 64 bytes for each added leaf. The zero Tree is
+// empty.
 type Tree struct {
 	size   uint64
 	hashes []tlog.Hash // the hashes that were added since the tree's starting point, in tlog's storage order
 
 	from   Edge
-	older  audit.Source        // reads the tiles from before the starting point; may be nil
-	proven map[int64]tlog.Hash // cache of the verified hashes from before the starting point
+	older  audit.Source        // reads the tiles of the existing log that this tree continues; may be nil
+	proven map[int64]tlog.Hash // cache of the hashes that were read from that existing log and verified
 }
 
 // TreeAfter returns a tree that continues an existing log, whose end is described by from. If the tree needs older
@@ -25,8 +26,8 @@ func TreeAfter(from Edge, older audit.Source) *Tree {
 	return &Tree{size: from.Size, from: from, older: older, proven: map[int64]tlog.Hash{}}
 }
 
-// Add appends a leaf. It cannot fail, because the hashes that it needs are in memory. They come from earlier calls of
-// Add, or from the Edge that the tree started with, which must pass Edge.Check.
+// Add appends a leaf. It cannot fail, because it needs only hashes that are in memory. For a tree from TreeAfter, that
+// is true only if the Edge given there passes Edge.Check.
 func (t *Tree) Add(leaf []byte) { _ = t.addHash(tlog.RecordHash(leaf)) }
 
 func (t *Tree) addHash(leaf tlog.Hash) error {
@@ -39,7 +40,8 @@ func (t *Tree) addHash(leaf tlog.Hash) error {
 	return nil
 }
 
-// hashIndexes returns tlog's indexes of n consecutive hashes on one level of the tree.
+// hashIndexes returns the positions at which package tlog stores n consecutive hashes of one tree level; see
+// tlog.StoredHashIndex.
 func hashIndexes(level int, first uint64, n int) []int64 {
 	indexes := make([]int64, n)
 	for i := range indexes {
@@ -48,7 +50,7 @@ func hashIndexes(level int, first uint64, n int) []int64 {
 	return indexes
 }
 
-// ReadHashes returns stored hashes by tlog's index.
+// ReadHashes implements tlog.HashReader. The indexes are storage positions, as computed by tlog.StoredHashIndex.
 func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	first := tlog.StoredHashCount(int64(t.from.Size))
 	if err := t.prove(indexes, first); err != nil {
@@ -69,7 +71,8 @@ func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return all, nil
 }
 
-// prove reads and verifies the requested hashes that lie before the edge, and caches them in t.proven.
+// prove loads those of the requested hashes that belong to the existing log that this tree continues. It verifies them
+// against that log's root, and caches them in t.proven.
 func (t *Tree) prove(indexes []int64, first int64) error {
 	var wanted []int64
 	for _, index := range indexes {

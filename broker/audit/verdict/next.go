@@ -13,7 +13,8 @@ const (
 	verifyLog     = "run pim-ssh audit verify"
 )
 
-// nextSteps says what to do about each reason for "incomplete". HOST stands for the reason's host.
+// nextSteps holds the advice shown to users for each cause of an "incomplete" verdict. HOST is replaced with the name
+// of the host concerned.
 var nextSteps = map[Code]string{
 	"running":            "check the connection with pim-ssh host show HOST, and try again after the grant or session has ended",
 	"end-unconfirmed":    "check pim-ssh host show HOST, then try again",

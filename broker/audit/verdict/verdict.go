@@ -37,9 +37,9 @@ type Reason struct {
 	Text   string             `json:"text"`          // shown to users; the wording may change
 	Next   string             `json:"next,omitzero"` // advice for users; verdict.Of fills it in for every Incomplete reason
 
-	// VerifiedUpTo is set if the only problem is that a grant or session is still open on a host. The host has proved
-	// that the audit log has all its reports up to this time. The field affects how a verdict is displayed, but never
-	// its state.
+	// VerifiedUpTo is set if the only problem is that a grant or session is still open on a host. It is the time up to
+	// which the audit log provably has all of that host's reports. It changes only how the verdict is displayed, and
+	// never the verdict's State.
 	VerifiedUpTo statement.Time `json:"-"`
 }
 

@@ -16,17 +16,17 @@ import (
 // Leaves is an audit log without tiles, as in a backup, with its signed checkpoint.
 type Leaves struct {
 	All        iter.Seq2[[]byte, error] // the leaves in order; an error ends the sequence
-	Checkpoint []byte                   // a signed note
+	Checkpoint []byte                   // the text of the checkpoint, with a broker's signature
 	Before     []Seen                   // checkpoints of earlier audits; any beyond the last leaf are ignored
 	Pinned     policy.Chain             // the policy chain that the auditor has verified
 	Now        statement.Time           // the auditor's clock
-	// The archive snapshot after which the leaves begin, or nil. Checkpoints in Before that are older than the snapshot
-	// are ignored.
+	// The archive snapshot that replaces the events before the first leaf, or nil. Earlier audits' checkpoints (the
+	// Before field) are ignored if they are older than this snapshot.
 	From *carryover.Carryover
 }
 
-// Sound is the result for an audit log that passed verification: its signed head, its tree and the resulting state. The
-// caller owns the state.
+// Sound describes an audit log that passed verification. It has the log's checkpoint, its Merkle tree, and the brokers'
+// state after the last event. The caller may modify that state.
 type Sound struct {
 	Verified
 	Signed audit.Signed
@@ -36,9 +36,11 @@ type Sound struct {
 
 // VerifyLeaves is like Verify, but builds the tree from the leaves and needs no tiles.
 //
-// The checkpoint may be signed by the log key of any broker in any policy revision. The revisions come from the log's
-// own policy chain or the pinned one, whichever is longer, and the two must agree. An error from e.All is returned
-// unchanged, and every fault as a *tiles.Fault. Hosts' reports about the log are ignored: see AuditLog.IgnoreHosts.
+// The checkpoint may be signed by any broker in any policy revision. There are two policy histories, which must agree:
+// the one in the log, and the auditor's own (e.Pinned). The brokers' keys come from the longer one.
+//
+// An error from e.All is returned unchanged, and a verification failure as a *tiles.Fault. A host's report that it saw
+// a different log is not a failure here; see AuditLog.IgnoreHosts.
 func VerifyLeaves(e Leaves) (Sound, error) {
 	run, err := newVerification(e.From, e.Now, nil)
 	if err != nil {
@@ -73,8 +75,8 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 	return Sound{run.result, signed, tree, state}, nil
 }
 
-// openCheckpoint verifies the checkpoint's signature. It takes the brokers' keys from the longer of two policy
-// histories: the one in the log itself, and the one that the auditor has verified (e.Pinned).
+// openCheckpoint verifies the checkpoint's signature. The brokers' keys come from either the policy history in the log
+// itself, or the history that the auditor has already verified, whichever has more revisions.
 func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
 	longer := own
 	if e.Pinned.Ref().Revision > own.Ref().Revision {
@@ -118,8 +120,8 @@ func checkHead(tree *tiles.Tree, signed audit.Signed) *tiles.Fault {
 		Why: "the checkpoint does not match these events: some were removed, added or altered"}
 }
 
-// Missing returns the checkpoints that this audit log contradicts or is too short for, except those that a restore
-// explains.
+// Missing takes the checkpoints of earlier audits, and returns those that cover events which this log does not have. It
+// leaves out a checkpoint if a restore from backup explains the difference.
 func (w Sound) Missing(before []Seen) []Seen {
 	var lacking []Seen
 	for _, seen := range before {

@@ -19,7 +19,7 @@ type readAhead struct {
 type decoded struct {
 	index uint64
 	leaf  []byte
-	event event.Event // nil if the leaf was not decoded in advance
+	event event.Event // the decoded leaf; nil if decoding was left to the replay
 }
 
 const (
@@ -37,8 +37,8 @@ func (r *readAhead) add(index uint64, leaf []byte) {
 	}
 }
 
-// advance starts decoding the current batch. It then passes the oldest batches to r.take until at most the given number
-// of batches are in flight.
+// advance starts decoding the current batch in the background. Then, for as long as more than "keep" batches are
+// pending, it waits for the oldest batch and passes its events to r.take.
 func (r *readAhead) advance(keep int) {
 	batch := r.filling
 	done := make(chan []decoded, 1)

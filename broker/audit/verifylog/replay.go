@@ -20,7 +20,8 @@ type Replay struct {
 	now    statement.Time // the auditor's clock: no event may be later
 	due    []event.Event  // the events still expected from the latest signed message
 	counts Counts
-	// The first event of this epoch with a time in the future. A later restore corrects the clock, and clears this.
+	// The error for the first event that is dated in the future, or nil. It is held back until the end of the log,
+	// because a later restore from backup corrects the time and clears it.
 	future *tiles.Fault
 }
 
@@ -54,7 +55,7 @@ func (r *Replay) Take(leaf []byte) (event.Event, error) { return r.takeDecoded(l
 func (r *Replay) takeDecoded(leaf []byte, e event.Event) (event.Event, error) {
 	e, err := r.take(leaf, e)
 	if err != nil && r.future != nil && e != nil && e.Head().Index == r.future.Index {
-		err = r.future.Err // report the future timestamp, which is the root cause
+		err = r.future.Err // The event is also dated in the future. Report that instead, because it is the root cause.
 	}
 	return e, err
 }
@@ -98,8 +99,8 @@ func (r *Replay) expects(leaf []byte) bool {
 	return err == nil && bytes.Equal(want, leaf)
 }
 
-// Done returns an error if the audit log ends before all the events that follow from its last signed message. Brokers
-// always write the events of a command together.
+// Done checks that the log does not end midway through the events that its last signed message caused. Brokers always
+// write those events together, so such a log must have been truncated.
 func (r *Replay) Done() error {
 	if len(r.due) == 0 {
 		return nil
@@ -108,7 +109,8 @@ func (r *Replay) Done() error {
 		r.due[0].Head().Kind)
 }
 
-// checkPlace checks an event's index and time.
+// checkPlace checks that an event has the next index, and is not dated before the previous event unless it is a
+// restore. It records a date in the future in r.future.
 func (r *Replay) checkPlace(e event.Event) error {
 	head := e.Head()
 	_, begins := e.(*event.EpochBegun)
@@ -154,11 +156,12 @@ func (r *Replay) decide(e event.Event) error {
 	}
 }
 
-// withRules completes a command so that it is replayed as it was first decided. It sets the rules version, and copies
-// from the event the results of the checks that only the receiving broker could make.
+// withRules fills in the parts of a command that are not in its signed message, so that the replay makes the same
+// decision as the brokers did. Those parts are the rules version, and the results of checks that only the receiving
+// broker could make, which are copied from the event.
 //
-// The initial rules version comes from the log's first event. A message that raises the version is decided under the
-// new version, unless the message was refused.
+// The initial rules version comes from the log's first event. A message that raises the rules version is replayed under
+// the new version if it was accepted, and under the old version if it was refused.
 func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
 	command.Checks = event.ChecksOf(e)

@@ -28,7 +28,8 @@ func readInSteps(r AuditLog, step uint64, take func(uint64, []byte), done func(*
 	return tiles.ReadAfter(from, r.Source, r.Signed.LogHead, take)
 }
 
-// forgetClaims drops each tree head that a host reported, if the head matches the tree.
+// forgetClaims checks the tree heads that hosts say they were shown. It removes from run.claims those that agree with
+// this tree, since they need no further check.
 func (run *verification) forgetClaims(tree *tiles.Tree) {
 	run.claims = slices.DeleteFunc(run.claims, func(c claim) bool {
 		own, reaches := tree.Head(c.head.Size)

@@ -48,7 +48,8 @@ type Restored struct {
 	Epoch  uint64           `json:"epoch"`
 	Person statement.Person `json:"person"`
 	Why    string           `json:"why"`
-	// Despite says where the backup ends and why later events may be lost. It is "" if the restore lost nothing.
+	// Despite is set if the operator made the restore although events may be lost. It says where the backup ends, and
+	// why later events may be lost. It is "" if the restore lost nothing.
 	Despite string `json:"despite"`
 
 	body statement.Restore
@@ -60,12 +61,14 @@ type Verified struct {
 	Chain      policy.Chain   `json:"-"`
 	Last       statement.Time `json:"-"`    // the timestamp of the newest event
 	Complaints []Complaint    `json:"told"` // hosts' complaints about a broker's audit log
-	Disputes   []claim        `json:"-"`    // the heads that hosts report and that contradict this audit log
+	Disputes   []claim        `json:"-"`    // tree heads that hosts say they were shown, but that contradict this log
 	Epochs     []Restored     `json:"epochs"`
 	Epoch      uint64         `json:"-"` // the log's latest epoch
 	Failed     uint64         `json:"-"` // the index of the first event that failed, or tiles.NoIndex
 
-	sound *verification // the successful run, for reuse through AuditLog.Earlier; nil after a fault
+	// The state of the verification, if it succeeded. It saves replaying an identical copy of the log; see
+	// AuditLog.Earlier.
+	sound *verification
 	head  statement.LogHead
 }
 
@@ -105,9 +108,10 @@ type verification struct {
 	each   func(Event)
 }
 
-// newVerification prepares to verify the events after an archive snapshot, or all events if the snapshot is nil. It
-// loads the earlier restores from the snapshot, because they can still explain why the log lacks events that someone
-// once saw.
+// newVerification prepares to verify the events after an archive snapshot, or all events if the snapshot is nil.
+//
+// It loads the events about past restores from the snapshot. Even an archived restore can explain why the log disagrees
+// with a checkpoint that a host or an auditor once saw.
 func newVerification(from *carryover.Carryover, now statement.Time, each func(Event)) (run *verification, err error) {
 	run = &verification{each: each, result: Verified{Failed: tiles.NoIndex}}
 	if run.replay, err = NewReplayAfter(from, now); err != nil {
@@ -125,11 +129,13 @@ func newVerification(from *carryover.Carryover, now statement.Time, each func(Ev
 	return run, nil
 }
 
-// Verify reads a whole audit log and returns the first fault, as a *tiles.Fault. It checks leaves, tiles and checkpoint
-// first, then that each event follows from the signed messages, then the signed state, and last the checkpoints of
-// other brokers, earlier audits and hosts.
+// Verify verifies a whole audit log, and returns the first problem as a *tiles.Fault.
 //
-// The callback may be nil. It gets every event that decodes, in order, before the log is verified as a whole.
+// It first checks that the events and tiles match the checkpoint. It then checks that each event follows from the
+// signed messages, and that the resulting state is the one in the checkpoint. Finally, it compares the log with the
+// checkpoints of other brokers, earlier audits and hosts.
+//
+// The callback may be nil. It gets every event that decodes, in order, before the log as a whole is known to be valid.
 func Verify(r AuditLog, each func(Event)) (Verified, error) {
 	run, err := newVerification(r.From, r.Now, each)
 	if err != nil {
@@ -234,8 +240,9 @@ func (run *verification) addReport(index uint64, e *event.HostReported, wrong er
 		run.result.Complaints = append(run.result.Complaints, Complaint{index, e.Host, report.Why})
 	}
 	if report.Log.Size > 0 {
-		// Do not accept an epoch later than the current one. Only a restore after the report's epoch can excuse a
-		// mismatch, so a host that named a future epoch could keep the log failing.
+		// Cap the reported epoch at the current one. A mismatch with the host's tree head is excused only by a restore
+		// after that epoch. So a host that named a future epoch could make verification keep failing, even after a
+		// restore.
 		epoch := min(report.Epoch, run.replay.State().Epoch().Number)
 		run.claims = append(run.claims, claim{index, e.Host, report.Log, epoch})
 	}
@@ -312,9 +319,11 @@ func (run *verification) findDisputes(tree *tiles.Tree) {
 	run.result.Disputes = run.claims
 }
 
-// CheckHosts returns a *tiles.Fault if a host reports that it was shown a different audit log, and no restore explains
-// the difference. A restore that comes after the report counts too. That is the order of events when the brokers were
-// rolled back to a disk snapshot.
+// CheckHosts returns a *tiles.Fault if a host reports that it was shown a different audit log, and no restore from
+// backup explains the difference.
+//
+// The restore may be logged after the host's report. When brokers are rolled back to a disk snapshot, hosts first
+// report the difference, and only then does an operator make the restore.
 func (v Verified) CheckHosts() error {
 	for _, c := range v.Disputes {
 		if v.excused(c.epoch, c.head) {
@@ -328,8 +337,8 @@ func (v Verified) CheckHosts() error {
 	return nil
 }
 
-// CheckHostsWithin is like CheckHosts, but for a backup that is about to be restored. It ignores hosts that saw a log
-// that goes beyond the backup's end, because the restore will explain that difference.
+// CheckHostsWithin is like CheckHosts, but for a backup that is about to be restored. It accepts that hosts have seen
+// events that are newer than the backup, because the coming restore will explain why those events are gone.
 func (v Verified) CheckHostsWithin(end statement.BackupEnd) error {
 	v.Disputes = slices.DeleteFunc(slices.Clone(v.Disputes), func(c claim) bool { return end.Lacks(c.epoch, c.head.Size) })
 	return v.CheckHosts()

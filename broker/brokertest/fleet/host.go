@@ -53,8 +53,9 @@ type host struct {
 	position *uint64
 	seen     *statement.LogHead
 	provedAt time.Time
-	// hadBeat is set once the host has received a heartbeat. Until then, it skips the initial list of grants. The field
-	// stays set after a reconnect, because a resumed stream's first frames are new and must be processed.
+	// hadBeat is set by the first heartbeat. The frames before that heartbeat list the grants that already exist, and
+	// are skipped. A reconnect does not clear the field, because a resumed stream begins with new frames, which must be
+	// processed.
 	hadBeat bool
 
 	// These fields are used only while a step runs.
@@ -209,7 +210,8 @@ func (h *host) proveNewAuditLog(ctx context.Context, client *api.Client) {
 	}
 }
 
-// takeCheckpoint calls proveCheckpoint, unless that succeeded within the last provePause.
+// takeCheckpoint verifies a checkpoint, but at most once in each provePause. Checkpoints that arrive sooner after a
+// verified one are ignored.
 func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
 	if time.Since(h.provedAt) < provePause {
 		return nil
@@ -248,8 +250,9 @@ func (h *host) prove(d broker.Dossier) error {
 	return grant.LiveOn(h.Host.Host, brokertest.Now())
 }
 
-// reportEnd signs and submits the report that the last ended grant is over on this host. It needs a second connection,
-// which it closes afterwards, because the broker under test may have few file descriptors beyond those for the streams.
+// reportEnd signs and submits this host's report that the grant h.lastEnded is over. Submitting opens a second
+// connection besides the watch stream. reportEnd closes it again, because the streams may already use nearly all of the
+// broker's file descriptors.
 func (h *host) reportEnd() {
 	defer h.client.Load().Close()
 	signer, err := ssh.NewSignerFromSigner(h.Identity)

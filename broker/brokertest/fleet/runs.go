@@ -14,7 +14,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The steps for simulated sudo runs. On its input line, stepRun is followed by the fields of a Playbook.
+// The commands that make a child process simulate sudo runs. The input line for stepRun is "run GRANT RUNS PERBATCH",
+// with the fields of a Playbook.
 const (
 	stepRun  step = "run"
 	stepSend step = "send"
@@ -27,8 +28,8 @@ type Playbook struct {
 	PerBatch int // the maximum number of reports in a batch; 1 sends each alone
 }
 
-// Run makes each host sign the reports of a playbook, three per sudo run. It is separate from SendRuns, because a real
-// host signs on its own CPU.
+// Run makes each host sign the reports of a playbook, three for each sudo run, without sending them. This lets a
+// benchmark time SendRuns without the signing, which real hosts do on their own CPUs.
 func (f *Fleet) Run(p Playbook) Cost {
 	return f.do(step(fmt.Sprint(stepRun, " ", p.Grant, " ", p.Runs, " ", p.PerBatch)))
 }
@@ -55,7 +56,8 @@ func (h *host) takeRunStep(s step) {
 	}
 }
 
-// sign signs reports as one message. Like the agent, it halves a batch that is too large.
+// sign signs the reports as one message, and queues it for sending. If the message would be too large, it splits the
+// reports in two, as the real agent does.
 func (h *host) sign(reports []statement.Report) {
 	signer, err := ssh.NewSignerFromSigner(h.Identity)
 	exitIf(err)

@@ -56,9 +56,9 @@ func (d *Deployment) Operator() Actor {
 	return operator
 }
 
-// SSO returns a user who logged in with SSO and MFA at the given time, and who signs with a key that is not in the
-// policy. If the policy links the name to an account at this provider, the result is that user. Otherwise it is an
-// unlisted user called name@issuer.
+// SSO returns an Actor who logged in with SSO and MFA at the given time, and who signs with a key that is not in the
+// policy. The Actor is the policy's user of that name, if that user has an SSO subject at this provider. Otherwise it
+// is a user called NAME@ISSUER, whom the policy does not list.
 func (d *Deployment) SSO(issuer statement.IssuerName, name string, at statement.Time, groups ...string) Actor {
 	config := d.doc().Issuers[issuer]
 	person := statement.Person(name)
@@ -81,7 +81,8 @@ func (d *Deployment) SSO(issuer statement.IssuerName, name string, at statement.
 	return Actor{Person: person, Key: PlainKey("sso " + name), Token: t}
 }
 
-// Job returns one run of a workload identity, with a token that was issued at a time. Each run has its own key.
+// Job returns an Actor for one run of a CI job or other workload identity. Its token was issued at the given time, and
+// its key is derived from the name of the run.
 func (d *Deployment) Job(machine statement.Person, run string, at statement.Time) Actor {
 	rule := d.doc().Machines[machine]
 	issuer := cmp.Or(rule.Issuer, "ci")

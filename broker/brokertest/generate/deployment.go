@@ -24,8 +24,10 @@ type Deployment struct {
 	record *record
 }
 
-// New generates a random policy with one role for each way to get access, applies the edits, and signs it as revision
-// 1. That takes as long as generating ten requests, so create one Deployment and call Fork for each seed.
+// New generates a random policy, applies the edits, and signs the result as the first revision. The policy has one role
+// for each Way.
+//
+// New takes as long as generating ten requests. So call it once, and then call Fork for each random seed.
 func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
 	d := &Deployment{Rand: r, Fetched: publishedKeys(), record: newRecord(nil)}
 	doc := randomPolicy(r)
@@ -43,8 +45,8 @@ func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
 	return d
 }
 
-// Fork returns an independent copy that also knows what d has signed. It is safe for concurrent use once d no longer
-// changes.
+// Fork returns a copy of d that uses the given source of randomness. Messages that d has signed stay valid in the copy,
+// and using the copy does not affect d. Fork may be called concurrently, as long as d no longer changes.
 func (d *Deployment) Fork(r *rand.Rand) *Deployment {
 	fork := *d
 	fork.Rand = r
@@ -63,7 +65,8 @@ func (d *Deployment) At(revision uint64) *Deployment {
 
 func (d *Deployment) doc() *policy.Document { return d.Chain.Current() }
 
-// Draft returns a deep copy of the newest revision as the next one, with the same expiry.
+// Draft returns an unsigned next revision that changes nothing yet, not even the expiry. It is a deep copy, so the
+// caller may edit it.
 func (d *Deployment) Draft() policy.Document {
 	var doc policy.Document
 	proofs := d.Chain.Proofs()

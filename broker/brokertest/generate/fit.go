@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// fitRole puts a role into a document, without the traits and names that would make the document invalid.
+// fitRole adds a randomly generated role to a policy. It first removes or adjusts any settings, users and groups in the
+// role that would make the policy invalid.
 func fitRole(doc *policy.Document, name statement.RoleName, role policy.Role) {
 	fitRequesters(doc, &role)
 	fitQuorum(doc, &role)
@@ -84,8 +85,9 @@ func fitQuorum(doc *policy.Document, role *policy.Role) {
 	role.Networks = when(role.Passkeys == 0, role.Networks)
 }
 
-// canApprove reports whether the users for whom isAble is true are enough to approve a request for the role. Each group
-// of approvers needs more such users than the total number of approvals, because one of them may be the requester.
+// canApprove reports whether a request for the role can get all its approvals from users for whom isAble is true. If
+// the role needs N approvals in total, each group of approvers must have at least N+1 such users, because one of them
+// may be the requester.
 func canApprove(doc *policy.Document, role policy.Role, isAble func(statement.Person) bool) bool {
 	parts := role.ReviewQuorum()
 	return !slices.ContainsFunc(parts, func(part policy.Part) bool {
@@ -181,8 +183,9 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	f.Fresh = when(ages(f.Ask) || ages(f.Approve), f.Fresh)
 }
 
-// showsMFA reports whether the identity providers of all these users and groups are configured to prove MFA in their
-// tokens. It always checks the provider corp, where the users listed in the policy log in.
+// showsMFA reports whether all of these users and groups can prove MFA with an SSO token, which depends on their
+// identity providers' settings. The provider "corp" is always checked, because the users listed in the policy log in
+// there.
 func showsMFA(doc *policy.Document, names []policy.Name) bool {
 	lacksMFA := func(name statement.IssuerName) bool {
 		return doc.Issuers[name].Client != "" && len(doc.Issuers[name].SecondFactor) == 0

@@ -6,8 +6,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A Flaw makes a small change to an honest plan that may invalidate it. Many flaws land exactly on a limit, or matter
-// only for some roles, and so leave the plan valid. The model decides which is the case.
+// A Flaw is a small change to a valid Plan, which may make the plan invalid. Often the plan stays valid, because the
+// change goes exactly up to a limit, or matters only for other roles. Package model decides whether the result is
+// valid.
 type Flaw struct {
 	Name  string
 	Apply func(d *Deployment, p *Plan) bool // returns false, and changes nothing, if the flaw does not apply
@@ -26,7 +27,8 @@ var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws, demandF
 	flawsOf(statement.KindDecision, signatureFlaws, tokenFlaws, passkeyFlaws),
 	flawsOf(statement.KindCertificate, signatureFlaws))
 
-// flawsOf turns message flaws into plan flaws. Each changes the plan's first suitable message of the given kind.
+// flawsOf wraps flaws of a single message so that they can be applied to a whole Plan. Each result goes through the
+// plan's messages of the given kind, and changes the first to which the flaw applies.
 func flawsOf(kind statement.Kind, tables ...[]messageFlaw) (flaws []Flaw) {
 	for _, flaw := range slices.Concat(tables...) {
 		flaws = append(flaws, Flaw{string(kind) + ": " + flaw.name, func(d *Deployment, p *Plan) bool {

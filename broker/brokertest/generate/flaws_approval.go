@@ -29,8 +29,8 @@ func (d *Deployment) addApproval(p *Plan, names []policy.Name, at statement.Time
 	return &p.Approvals[len(p.Approvals)-1]
 }
 
-// asLead returns the same user logged in with SSO as a member of corp:leads, with an unlisted key and perhaps under
-// another name.
+// asLead returns a second Actor for the same human, who logs in with SSO as a member of the group corp:leads. The new
+// Actor signs with a key that is not in the policy, and may have a different name.
 func (d *Deployment) asLead(a Actor, at statement.Time) Actor {
 	name, _, _ := strings.Cut(string(a.Person), "@")
 	lead := d.SSO("corp", name, at, "leads")
@@ -41,8 +41,8 @@ func (d *Deployment) asLead(a Actor, at statement.Time) Actor {
 	return lead
 }
 
-// nameAfter renames an SSO user to resemble a user whom the policy lists. This simulates one human with two identities,
-// as happens if the policy has the wrong SSO subject for them.
+// nameAfter gives an SSO user a name like that of a user in the policy, such as alice@corp for alice. This simulates
+// one human with two identities, as happens if the policy has the wrong SSO subject for that human.
 func (d *Deployment) nameAfter(a *Actor, listed statement.Person) {
 	name := string(listed)
 	name = Pick(d.Rand, name, name+"@mail.example", `CORP\`+name, string(d.doc().People[listed].Account), name+"2")
@@ -134,8 +134,8 @@ var approvalFlaws = []Flaw{
 			fallback := Pick(d.Rand, d.role(p).Fallback...)
 			p.Approvals = p.Approvals[1:]
 			d.addApproval(p, fallback.From, p.Request.Created.Add(fallback.After-Pick[statement.Seconds](d.Rand, 0, 1)))
-			// Sometimes move the first approval to after the fallback's delay. The quorum is then completed late
-			// enough, even if the fallback approver signed too early.
+			// Sometimes move the first approval to after the fallback's delay. This tests a fallback approver who
+			// signed too early, in a request that got its last approval only after the delay.
 			if Chance(d.Rand, 40) {
 				p.Approvals[0].message().moveTo(p.Request.Created.Add(fallback.After + minute))
 			}
@@ -217,7 +217,8 @@ var approvalFlaws = []Flaw{
 	}),
 }
 
-// narrowHosts lets each approver choose some of the request's hosts, or any hosts if it names labels.
+// narrowHosts limits each approval to a random subset of the requested hosts. If the request selects hosts by label,
+// the approval names arbitrary hosts.
 func narrowHosts(d *Deployment, p *Plan, _ *Approval) {
 	for i := range p.Approvals {
 		hosts := some(d.Rand, 1+d.Rand.IntN(2), p.Request.Hosts...)

@@ -7,8 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// demandFlaws weaken a signer's MFA or SSO session, and apply only to roles that require what they weaken.
-// signatureFlaws and tokenFlaws make similar changes, but for any role, so they rarely test those requirements.
+// demandFlaws test a role's MFA and SSO requirements. Each flaw weakens a signer's MFA or SSO session, and applies only
+// if the role has the matching requirement. signatureFlaws and tokenFlaws make similar changes, but rarely hit a role
+// for which the change matters.
 var demandFlaws = slices.Concat(
 	demandFlawsOf(statement.KindRequest, func(role policy.Role) policy.FactorKind { return role.Factors.Ask }),
 	demandFlawsOf(statement.KindDecision, func(role policy.Role) policy.FactorKind { return role.Factors.Approve }),

@@ -10,8 +10,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// malformed returns a Tamper function that makes a message break a rule of its format, and signs the result correctly.
-// The model does not check formats, so the signature is not recorded, which makes the model treat it as invalid.
+// malformed returns a Tamper function that applies a change which breaks the message's format, and then signs the
+// message again.
+//
+// The model does not check formats, but must refuse the message too. So the model is not told about the new signature,
+// and therefore treats it as invalid.
 func malformed[B statement.Body](key Key, change func(*B)) func(statement.Proof) statement.Proof {
 	return func(p statement.Proof) statement.Proof {
 		var body B

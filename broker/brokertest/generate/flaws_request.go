@@ -120,8 +120,8 @@ var requestFlaws = []Flaw{
 	}),
 }
 
-// certificateFlaw returns a flaw that changes a request for a further certificate, adding such a request if the plan
-// has none.
+// certificateFlaw returns a flaw in the message that asks for an SSH certificate for an additional key. If the plan has
+// no such message, the flaw adds one first.
 func certificateFlaw(name string, fits func(policy.Role, *Plan) bool,
 	apply func(*Deployment, *Plan, *Certificate)) Flaw {
 	return planFlaw("certificate: "+name, fits, func(d *Deployment, p *Plan) {

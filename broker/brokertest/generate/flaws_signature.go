@@ -49,7 +49,7 @@ var signatureFlaws = []messageFlaw{
 	onlyIf("security key without touch", usesSecurityKey, func(_ *Deployment, m Message) { m.By.Key.Touch = false }),
 	onlyIf("PIN flag set after signing", usesSecurityKey, func(_ *Deployment, m Message) {
 		m.By.Key.PIN = false
-		m.By.Tamper = flipBit(5, 0x04) // the flags come before a counter of four bytes
+		m.By.Tamper = flipBit(5, 0x04) // the signature ends with a byte of flags and a four-byte counter; 0x04 is the PIN flag
 	}),
 	onlyIf("passkey instead of a key", isListedName, func(d *Deployment, m Message) {
 		m.By.Key = Passkey(string(m.By.Person))

@@ -7,9 +7,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TimeFlaws test that each time limit is measured from the right moment. They move apart two times that are normally
-// almost equal, such as an SSO login and the issue of its token. Most apply only to some policies, so tests should pick
-// them more often than the other Flaws.
+// TimeFlaws test that each time limit is measured from the right moment. They put a delay between two moments that are
+// normally almost equal, such as when a user logs in and when their SSO token is issued.
+//
+// Most of these flaws apply only to some policies, so tests should pick them more often than the other Flaws.
 var TimeFlaws = slices.Concat(gapFlaws(), standInFlaws, []Flaw{
 	approvalFlaw("repeated, at any time and for any time", always, func(d *Deployment, p *Plan, _ *Approval) {
 		for _, a := range some(d.Rand, d.Rand.IntN(3), p.Approvals...) {
@@ -22,7 +23,8 @@ var TimeFlaws = slices.Concat(gapFlaws(), standInFlaws, []Flaw{
 	}),
 })
 
-// A gap inserts a delay between two successive steps of an SSO-signed message, such as the login and the token's issue.
+// A gap is a place where a delay can be inserted when an SSO user makes a message, such as between logging in and
+// getting the token. The open function inserts the delay.
 type gap struct {
 	name string
 	open func(p *Plan, m Message, length statement.Seconds)
@@ -42,8 +44,8 @@ var gaps = []gap{
 	}},
 }
 
-// A sessionLimit is a limit on the age of an SSO session. length returns the limit, or zero if it does not apply to the
-// role and message.
+// A sessionLimit is one of the policy's limits on how old an SSO login may be. Its length function returns the maximum
+// age for a given role and message, or zero if this limit does not apply.
 type sessionLimit struct {
 	kind   statement.Kind
 	name   string
@@ -75,8 +77,8 @@ func sessionLasts(kind statement.Kind, situation string, hasMFA bool) sessionLim
 		}}
 }
 
-// gapFlaws returns a flaw for each combination of sessionLimits and gaps. Each flaw inserts a delay that exactly
-// reaches the limit on the SSO session's age, or exceeds it by one second.
+// gapFlaws tests every limit on an SSO login's age (sessionLimits) with a delay in every possible place (gaps). The
+// delay is either exactly the limit, or one second more.
 func gapFlaws() (flaws []Flaw) {
 	for _, limit := range sessionLimits {
 		for _, g := range gaps {
@@ -98,9 +100,11 @@ func gapFlaws() (flaws []Flaw) {
 	return flaws
 }
 
-// standInFlaws test roles that need approvals from two groups. Nobody from the second group approves. Instead, a member
-// of the first group who is also a fallback approver, the stand-in, takes that place. The stand-in's approval counts
-// for the second group only if it was made after the fallback's delay, and has not expired.
+// standInFlaws test roles that need approvals from two groups, when nobody from the second group approves. A "stand-in"
+// approves instead: a member of the first group who is also a fallback approver.
+//
+// The stand-in's approval must count for the second group only if it was made after the fallback's delay, and has not
+// expired.
 var standInFlaws = []Flaw{
 	standInFlaw("stand-in before the fallback's time, the others after it", func(s standIn) {
 		s.approve(s.early, s.user)
@@ -123,8 +127,8 @@ type standIn struct {
 	d           *Deployment
 	p           *Plan
 	user        statement.Person
-	others      []statement.Person // other users, who give all approvals that the first group needs
-	early, late statement.Time     // The user counts as a fallback approver from the time late on. The time early is before that.
+	others      []statement.Person // approvers other than the stand-in; enough to satisfy the first group
+	early, late statement.Time     // A time before the stand-in may act as a fallback approver, and the time from which they may.
 }
 
 func (s standIn) approve(at statement.Time, users ...statement.Person) {

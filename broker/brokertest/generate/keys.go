@@ -20,15 +20,16 @@ type Key struct {
 	Public     statement.Key
 	Touch, PIN bool // the flags that a security key or passkey reports
 
-	Origin         string // for a passkey, the URL of the page that requests the signature
-	Synced, Framed bool   // for a passkey; see model.Signature
+	Origin string // for a passkey, the URL of the page that requests the signature
+	// For a passkey: whether it can be copied to other devices, and whether it is used inside another site's frame.
+	Synced, Framed bool
 
 	name   string
 	signer ssh.Signer
 
 	isWeak       bool // signatures are not recorded, so the model treats them as invalid
 	extraFlags   byte // additional authenticator flags for a passkey
-	hasTopOrigin bool // with Framed, the browser reports the frame by topOrigin instead of crossOrigin
+	hasTopOrigin bool // If Framed is set, signal the frame with WebAuthn's topOrigin field instead of its crossOrigin field.
 }
 
 // keyPool caches every generated Key, both by keyName and by public key.
@@ -78,7 +79,7 @@ func ecdsaSecurityKey(name string) Key {
 	})
 }
 
-// rsaKey is the only RSA key. It is slow, so few policies list it.
+// rsaKey returns the one valid RSA key that users can have. RSA is slow, so few generated policies include the key.
 func rsaKey() Key {
 	return pooledKey("rsa", "", func() Key { return Key{signer: signtest.RSA(3072)} })
 }

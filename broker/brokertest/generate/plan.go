@@ -45,14 +45,16 @@ func (d *Deployment) Dossier(p *Plan) broker.Dossier {
 	return dossier
 }
 
-// Honest returns a plan without flaws: a request for the role that tests the given Way, with exactly the approvals that
-// it needs. It returns nil if that role was removed. The request can still be refused, if the role's dates or a policy
-// change leave nobody eligible.
+// Honest returns a Plan without flaws: a request with exactly the approvals that it needs. The request is for the role
+// that is named after the given Way, and the result is nil if a revision has removed that role.
+//
+// The request can still be refused, if the role's dates or a policy change leave nobody eligible.
 func (d *Deployment) Honest(way Way, at statement.Time) *Plan {
 	return d.plan(way, statement.RoleName(way), Host{}, Actor{}, at)
 }
 
-// HonestFor is like Honest, for any role. It chooses the host and the requester if they are zero.
+// HonestFor returns a Plan without flaws for the named role; see Honest. If the host or the requester is the zero
+// value, it picks one at random.
 func (d *Deployment) HonestFor(role statement.RoleName, host Host, requester Actor, at statement.Time) *Plan {
 	return d.plan("", role, host, requester, at)
 }
@@ -146,8 +148,8 @@ func (d *Deployment) chooseEntry(way Way, role policy.Role, at statement.Time) e
 	})...)
 }
 
-// chooseHosts makes the request cover the plan's host, either by its labels, or by name together with some of the
-// others.
+// chooseHosts fills in which hosts the request is for, always including p.Host. If byLabel is set, it uses some of that
+// host's labels. Otherwise it names that host and up to two of the others.
 func (d *Deployment) chooseHosts(p *Plan, others []Host, byLabel bool) {
 	if labels := p.Host.Under(d.doc()).Labels; byLabel && len(labels) > 0 {
 		p.Request.Labels = map[string]string{}
@@ -166,7 +168,7 @@ func withHost(hosts []statement.HostName, name statement.HostName) []statement.H
 	return slices.Sorted(slices.Values(toggle(hosts, name, true)))
 }
 
-// planApprovals fills each slot of the quorum with a different approver.
+// planApprovals adds all the approvals that the role requires to the plan, each from a different approver.
 func (d *Deployment) planApprovals(p *Plan, way Way, role policy.Role) {
 	r := d.Rand
 	useFallback := len(role.Fallback) > 0 && (way == "fallback" || Chance(r, 30))
@@ -278,7 +280,8 @@ func (p *Plan) messages(kind statement.Kind) (all []Message) {
 
 func (a *Approval) message() Message { return Message{&a.Decision.Head, &a.By} }
 
-// moveTo changes a message's creation time, and keeps its lifetime and the age of its token.
+// moveTo sets a message's creation time. It shifts the message's expiry, and the times in its SSO token, by the same
+// amount.
 func (m Message) moveTo(created statement.Time) {
 	by := created.Sub(m.Head.Created)
 	m.Head.Created = created

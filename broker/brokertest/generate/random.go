@@ -12,7 +12,8 @@ import (
 // Start is the base time for all generated cases.
 const Start statement.Time = 1799049600 // 2027-01-04T08:00:00Z
 
-// Dates and durations are multiples of step, so that one limit often falls exactly on another.
+// Generated times and durations are mostly multiples of ten minutes (step). That makes boundary cases likely, in which
+// two time limits coincide exactly.
 const (
 	minute statement.Seconds = 60
 	step                     = 10 * minute
@@ -33,7 +34,8 @@ func Chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }
 // Near returns a limit itself, or the second before or after it.
 func Near[T ~int64 | ~int](r *rand.Rand, limit T) T { return limit + T(r.IntN(3)-1) }
 
-// Moment returns a random time in the three hours after Start, within a second of a multiple of step.
+// Moment returns a random time in the three hours after Start. The time is on a ten-minute mark, or one second before
+// or after it.
 func Moment(r *rand.Rand) statement.Time {
 	return Start.Add(statement.Seconds(r.IntN(18))*step + Pick[statement.Seconds](r, 0, 0, 0, -1, 1))
 }

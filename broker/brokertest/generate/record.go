@@ -61,8 +61,11 @@ func (d *Deployment) SignPayload(kind statement.Kind, payload []byte, keys ...Ke
 	return p
 }
 
-// Sign signs a message, whether or not it is valid. body is a pointer, such as *statement.Request. Sign fills in the
-// actor's name, unless the head names a host, and the actor's token if there is one.
+// Sign signs a message as the given actor, whether or not the message is valid. The body must be a pointer, such as
+// *statement.Request.
+//
+// Sign first adds the actor's token, if any, to the message's header. It also adds the actor's name, unless the message
+// is from a host.
 func (d *Deployment) Sign(body any, by Actor, cosigners ...Key) statement.Proof {
 	head := reflect.ValueOf(body).Elem().FieldByName("Head").Addr().Interface().(*statement.Head)
 	if head.Host == "" {
@@ -78,7 +81,8 @@ func (d *Deployment) Sign(body any, by Actor, cosigners ...Key) statement.Proof 
 	return p
 }
 
-// Head returns the head of a new message under the newest revision.
+// Head returns the header for a new message. It refers to the newest policy revision, and is valid for an hour from the
+// given time.
 func (d *Deployment) Head(kind statement.Kind, at statement.Time) statement.Head {
 	return statement.Head{V: statement.Version, Kind: kind, Deployment: d.Chain.Deployment(), Policy: d.Chain.Ref(),
 		Nonce: nonce(d.Rand), Created: at, NotAfter: at.Add(hour)}
@@ -112,7 +116,7 @@ func (d *Deployment) GrantProof(dossier broker.Dossier) model.GrantProof {
 	return proof
 }
 
-// Published translates Fetched for the model.
+// Published returns the identity providers' signing keys (d.Fetched) in the form that package model uses.
 func (d *Deployment) Published() model.Published {
 	published := model.Published{}
 	for _, set := range d.Fetched {

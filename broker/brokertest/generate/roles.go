@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Way is a way to get access, such as "emergency" or "passkey". Every generated policy starts with one role for each
-// Way, named after it.
+// Way names one of the routes by which a user can get access, such as "emergency" or "passkey". The first revision of
+// every generated policy has one role for each Way, with the same name.
 type Way = model.Way
 
 // A trait is one setting of a randomly generated role, such as its sudo rules. The draw function gives the setting a
@@ -129,8 +129,9 @@ func drawChecksOfBrokers(r *rand.Rand, role *policy.Role, has bool) {
 		&policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}})
 }
 
-// wayRoles says how to generate the role that tests each Way. The trait field names a setting that the role must be
-// given. The holds function checks the finished role, because fitRole may have removed that setting again.
+// wayRoles says how to generate the role that tests each Way. The "trait" field names the entry in the traits table
+// that is always turned on for the role. The "holds" function checks that the finished role is suitable, because
+// fitRole may have removed that setting again.
 var wayRoles = map[Way]struct {
 	trait string
 	holds func(policy.Role) bool
@@ -165,7 +166,8 @@ var wayRoles = map[Way]struct {
 // waits reports whether some requests for the role wait for approval.
 func waits(role policy.Role) bool { return !role.NeedsNoApproval() && len(role.RequesterNames()) > 0 }
 
-// addRole adds a random role in which the given way to get access works. The role has the same name as the Way.
+// addRole adds a random role that is suitable for testing the given Way, such as an emergency role for "emergency". The
+// role is named after the Way.
 func addRole(r *rand.Rand, doc *policy.Document, way Way) {
 	needs, isKnown := wayRoles[way]
 	if !isKnown {
@@ -185,8 +187,8 @@ func addRole(r *rand.Rand, doc *policy.Document, way Way) {
 	}
 }
 
-// EditRole makes one random change to a role, and keeps it valid. It favours the limits of a window, because a later
-// revision must never widen those.
+// EditRole makes one random change to a role, and keeps the role valid. It prefers the settings that limit how long a
+// grant lasts, to test that a later revision never lengthens an existing grant.
 func EditRole(r *rand.Rand, doc *policy.Document, name statement.RoleName) {
 	role, exists := doc.Roles[name]
 	switch {
@@ -204,7 +206,8 @@ func EditRole(r *rand.Rand, doc *policy.Document, name statement.RoleName) {
 	fitRole(doc, name, role)
 }
 
-// moveLimits gives the same users other dates or hosts.
+// moveLimits returns a copy of a role's eligibility entries with random changes to their dates and hosts. The users
+// stay the same.
 func moveLimits(r *rand.Rand, entries []policy.Eligibility, isActive bool) []policy.Eligibility {
 	entries = slices.Clone(entries)
 	for i, e := range entries {

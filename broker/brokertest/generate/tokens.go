@@ -60,18 +60,18 @@ var rsaProvider = sync.OnceValue(func() ProviderKey {
 	}}
 })
 
-// Token describes the token of an SSO user or a CI job. It is signed when its message is, and is bound to the actor's
-// key.
+// Token describes the JWT of an SSO user or a CI job, before it is signed. Deployment.Sign signs it along with the
+// message that carries it, and binds it to the key that signs that message.
 type Token struct {
 	Issuer statement.IssuerName
 	By     ProviderKey
 	Claims map[string]any // nil values are left out
 
-	Issued, Authenticated statement.Time // iat and auth_time; zero is left out
+	Issued, Authenticated statement.Time // the JWT claims iat and auth_time; a zero time omits the claim
 
 	Binding       string         // the claim that binds the token to a key: nonce or aud
-	ForKey        statement.Key  // if set, bind to this key instead of the actor's
-	ForDeployment statement.Hash // if set, bind to this deployment instead of the message's
+	ForKey        statement.Key  // if set, the token is issued for this key instead of the key that signs the message
+	ForDeployment statement.Hash // if set, the token is issued for this deployment instead of the message's
 
 	Tamper func(token string) string // if set, changes the token after signing
 

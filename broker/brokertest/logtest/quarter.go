@@ -26,8 +26,10 @@ const RunsPerGrant = 50
 const hour = 3600
 
 // Quarter generates the signed audit log of the last calendar quarter, with 1 000 users. Hosts report their readiness
-// and standing privileges daily. Each grant is for one host, and has a login. Four in five have five sudo runs, which
-// are reported one by one. The fifth has a playbook of 230 runs, which are reported in ten batches.
+// and standing privileges daily.
+//
+// Each grant is for one host, and is used for one login. 80 % of the grants have five sudo runs, which are reported one
+// by one. The other 20 % have a playbook of 230 sudo runs, which are reported in ten batches.
 type Quarter struct {
 	*brokertest.Deployment
 	*Live
@@ -155,7 +157,8 @@ func (q *Quarter) reportDaily() {
 	}
 }
 
-// grant opens grant number n for an hour, and plans its use and its end.
+// grant logs the request, approval and login of the quarter's nth grant, which lasts an hour. It schedules the grant's
+// sudo runs and its end.
 func (q *Quarter) grant(n int) {
 	user := n % brokertest.LoadPeople
 	requester := brokertest.LoadPerson(user)

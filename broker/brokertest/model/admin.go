@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// mayOperate reports whether a user is an operator, or may request a role that makes them one. Eligibility has to be
-// enough. A signer can write any time into a message, so a host cannot tell whether they held the role when they
-// signed.
+// mayOperate reports whether a user is an operator, or may request a role that makes them one. It does not require an
+// active grant of that role. A host could not check whether the grant was active when a message was signed, because the
+// signer can write any time into the message.
 func (p *Policy) mayOperate(user string) bool {
 	for _, role := range p.Roles {
 		for _, e := range slices.Concat(role.eligibilities(), role.Active) {
@@ -20,7 +20,8 @@ func (p *Policy) mayOperate(user string) bool {
 	return slices.Contains(p.Operators, user)
 }
 
-// checkOperator checks that an operator signed a message, with a listed key and with MFA.
+// checkOperator checks that an operator signed the message, with one of their keys in the policy and with the MFA that
+// the policy requires of operators.
 func (p *Policy) checkOperator(m *message) Reason {
 	switch {
 	case !p.lists(m.Person, m.signature.Key):
@@ -100,7 +101,7 @@ func (p Pool) hasName(name string) bool {
 	return isPattern && begins && ends && star != "" && !strings.Contains(star, ".")
 }
 
-// Block is a valid block or unblock.
+// Block is the content of a verified message that blocks a user's keys or, if Lift is set, unblocks them.
 type Block struct {
 	Keys     []string // the keys that are actually blocked or unblocked
 	Of       string   // the user who owns the keys
@@ -109,16 +110,19 @@ type Block struct {
 	At       Time
 }
 
-// isNewerThan compares revisions, and then dates.
+// isNewerThan reports whether b names a later policy revision than the other block, or the same revision and a later
+// time.
 func (b Block) isNewerThan(other Block) bool {
 	return cmp.Or(cmp.Compare(b.Revision, other.Revision), cmp.Compare(b.At, other.At)) > 0
 }
 
 // Block checks a message that blocks or unblocks keys, as a host does.
 //
-// A block only takes access away, so the check is lenient. The signer may be authorised by the revision that the block
-// names or by any later one, and the host need not have that revision yet. An unblock must be signed by a current
-// steward, and cannot be for that steward's own keys.
+// A block only takes access away, so the check is lenient. It is enough that the signer had the right to block under
+// the policy revision that the message names, or under any later revision. The message may even name a revision that
+// the host does not have yet.
+//
+// An unblock must be signed by a current steward, and cannot be for that steward's own keys.
 func (c Chain) Block(s Signed) (Block, Reason) {
 	m := decode(s)
 	newest := c.Newest()
@@ -178,8 +182,8 @@ func (c Chain) Restore(s Signed) (epoch uint64, at Time, why Reason) {
 	return m.Epoch, m.Created, OK
 }
 
-// Removal checks the message that removes the host with this name and identity key. It is judged by the revision that
-// it names, so it stays valid after its operator has left.
+// Removal checks a message that removes a host, and returns that host's name and identity key. The signer must be an
+// operator in the policy revision that the message names, so the removal stays valid after that operator has left.
 func (c Chain) Removal(s Signed) (name, identity string, why Reason) {
 	m := decode(s)
 	if why := c.checkHeader(m, "removal"); why != OK {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// approval is a decision that counts towards the required approvals. It is valid between its Created and NotAfter
-// times.
+// approval is a signed approval that counts for a request, together with its signer. It can be used only between the
+// message's creation (Created) and its expiry (NotAfter).
 type approval struct {
 	*message
 	by actor
@@ -91,8 +91,10 @@ func (r request) quorum(approvals []approval) (at Time, seated []approval, compl
 	return 0, nil, false
 }
 
-// fill finds a candidate for each required approval (seat) by backtracking, and returns nil if that is impossible. All
-// chosen approvals must be from different users, and at most role.Passkeys of them may be signed with a passkey.
+// fill assigns one of the candidates to each approval that the role requires (seats), by backtracking. The "seated"
+// argument holds the assignments so far. It returns nil if there is no solution.
+//
+// All chosen approvals must be from different users, and the role limits how many may be signed with a passkey.
 func (r request) fill(seats []Part, candidates, seated []approval) []approval {
 	if len(filter(seated, approval.byPasskey)) > r.role.Passkeys {
 		return nil

@@ -13,7 +13,8 @@ func (p *Policy) protects(user string) bool {
 	return slices.Contains(p.Stewards.People, user) || (p.Breakglass != nil && p.Breakglass.Custodians[user] != "")
 }
 
-// hasOnlyKeys reports whether the policy gives a listed user nothing that could lead to access.
+// hasOnlyKeys reports whether the policy gives a user SSH keys and nothing that could lead to access, such as an
+// account, a group, a role or an admin duty.
 func (p *Policy) hasOnlyKeys(name string) bool {
 	named := slices.Concat(p.Operators, p.Auditors)
 	for _, members := range p.Groups {

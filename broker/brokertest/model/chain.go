@@ -20,8 +20,8 @@ type Authority string
 // The ways in which a revision can be authorised.
 const (
 	ByStewards   Authority = "stewards"   // enough stewards; it applies at once
-	AfterDelay   Authority = "delayed"    // enough stewards; it waits for stewards.delay
-	ByCustodians Authority = "custodians" // custodians instead of stewards; it waits for breakglass.delay
+	AfterDelay   Authority = "delayed"    // signed by enough stewards, but takes effect only after stewards.delay
+	ByCustodians Authority = "custodians" // signed by custodians instead; takes effect after breakglass.delay
 	ByStop       Authority = "stop"       // one steward stops a waiting revision; it applies at once
 )
 

@@ -15,7 +15,8 @@ type Hours struct {
 	} `json:"weekly"`
 }
 
-// IsWithinHours checks a role's hours, which hosts leave to the brokers.
+// IsWithinHours reports whether a time is within the role's permitted hours. In the product, only brokers check this,
+// and hosts do not.
 func (r Role) IsWithinHours(at Time) bool {
 	if r.Hours == nil {
 		return true

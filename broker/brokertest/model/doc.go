@@ -1,10 +1,11 @@
-// Package model says who may do what, on which host and until when. It is a second, deliberately simple statement of
-// the whole policy (version 6), which tests compare with the product. It follows the manual, above all policy.yaml(5)
-// and dev/formats.md, imports only the standard library, and uses brute force where the product computes.
+// Package model says who may do what, on which host and until when. It is a second, deliberately simple implementation
+// of all the policy's rules (version 6), and tests compare its answers with the product's. It follows the manual, above
+// all policy.yaml(5) and dev/formats.md. It imports only the standard library, and prefers brute force to efficient
+// algorithms.
 //
 // The model reads the same JSON payloads as the product, but verifies no signatures: the test tells it who really made
-// each one (see Signature). It also leaves syntax and size limits to the product. So if the product refuses a payload
-// as malformed, or a policy as invalid, while the model accepts it, the two do not disagree.
+// each one (see Signature). Nor does it check syntax or size limits. So it is not a disagreement if the model accepts a
+// payload or policy that the product refuses as malformed or invalid.
 //
 // # The core
 //
@@ -16,12 +17,12 @@
 //	approvals.go  which approvals count, and when the quorum is complete
 //	grant.go      until when (Chain.grant), where (Grant.On) and what (Grant.Allows)
 //
-// They use the types in message.go and policy.go. Read only Signature and checkHeader in the first, and selects in the
-// second. The rest mirrors the JSON, so look it up when you need it.
+// They use the types in message.go and policy.go. At first, read only Signature and checkHeader in message.go, and
+// Policy.selects in policy.go. The rest mirrors the JSON, so look it up when you need it.
 //
 // # Other questions
 //
-// Skip these files unless you have their question. The core depends only on the first.
+// Read these files only if you need their topic. Of them, the core uses only names.go.
 //
 //	names.go       how an SSO name is escaped, and whose namesake it is
 //	chain.go       which revision may follow which, and after what delay

@@ -104,9 +104,10 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 	return g, OK
 }
 
-// eligibleUntil returns when the holder's eligibility ends. It returns zero if, under the newest revision, they are not
-// eligible at the start of the window. The end is the earliest that any revision since the request has set, so a later
-// revision cannot postpone it.
+// eligibleUntil returns when the holder stops being eligible for the grant's role. It takes the earliest end that any
+// revision since the request has set, so that a later revision cannot lengthen the grant.
+//
+// It returns zero if, under the newest revision, the holder is not eligible when the grant starts.
 func (g Grant) eligibleUntil(h *Host) Time {
 	until := g.request.eligibleUntil(g.request.policy, g.From, h)
 	for _, p := range g.since {
@@ -115,9 +116,10 @@ func (g Grant) eligibleUntil(h *Host) Time {
 	return until
 }
 
-// addKey checks a request for a certificate for one more key, and adds that key to the grant. The holder must sign it
-// with the key that signed the original request, or with another of their keys in the policy that meets the role's MFA
-// rules.
+// addKey checks a message that asks for an SSH certificate for an additional key, and adds that key to the grant.
+//
+// The grant's holder must sign the message. They may use the key that signed the original request, or any of their keys
+// in the policy that meets the role's MFA rules.
 func (c Chain) addKey(g Grant, m *message) (Grant, Reason) {
 	r := g.request
 	if why := c.checkHeader(m, "certificate"); why != OK {
@@ -147,7 +149,8 @@ func (c Chain) addKey(g Grant, m *message) (Grant, Reason) {
 	return g, OK
 }
 
-// On checks whether the grant allows a login or sudo run to start on a host now, and returns when it must end.
+// On checks whether the grant allows a login or sudo run to start on the host h at the given time. If so, it returns
+// the time at which access to that host ends.
 func (g Grant) On(h Host, now Time) (until Time, why Reason) {
 	until, why = g.endOn(h)
 	switch {

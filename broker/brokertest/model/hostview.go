@@ -15,9 +15,10 @@ type HostView struct {
 	host     Host
 	identity string
 
-	contact   Time // when the last heartbeat arrived (as Now.True); zero if none has
+	contact   Time // The real time (Now.True) at which the last heartbeat from a broker arrived; zero if none has.
 	revisions []shownRevision
-	// The host must have applied all revisions up to this number, because it received them and they have no delay left.
+	// The newest policy revision that the host is obliged to have applied, because the host has received it and has no
+	// delay to wait for.
 	due     int
 	ended   map[string]bool  // by grant ID
 	blocked map[string]Block // the newest block of each key
@@ -26,11 +27,12 @@ type HostView struct {
 	forked  bool
 }
 
-// shownRevision is a revision with the signatures that it had when it was shown.
+// shownRevision is one copy of a policy revision that a broker sent to the host. Copies of the same revision can have
+// different signatures.
 type shownRevision struct {
 	Signed
 	hash        string
-	at, contact Time // when the host received the revision, and when it received the last heartbeat before that
+	at, contact Time // When the host received this copy (at), and the time of the last heartbeat before that (contact).
 }
 
 // NewHostView returns the view of a host that has just enrolled, with this identity key.
@@ -48,7 +50,8 @@ func (v *HostView) Contact(now Now) { v.contact = now.True }
 // ShowEnd records that a grant was revoked or returned. That needs no signature, and is final.
 func (v *HostView) ShowEnd(grantID string) { v.ended[grantID] = true }
 
-// ShowBlock records a block, or an unblock that is newer than every block of the key. A blocked key cannot unblock.
+// ShowBlock records that the host received a message that blocks or unblocks keys. An unblock takes effect only if it
+// is newer than every block of that key, and was not itself signed with a blocked key.
 func (v *HostView) ShowBlock(s Signed) {
 	b, _ := v.chain.Block(s)
 	for _, key := range b.Keys {
@@ -68,8 +71,8 @@ func (v *HostView) HasBlocked(key string) bool {
 	return blocked
 }
 
-// MayExempt reports whether host.yaml can let an account use sudo without a grant. It cannot if the account is a user's
-// own, or if a role gives it on this host.
+// MayExempt reports whether host.yaml may let an account use sudo without a grant. That is not allowed for a user's
+// personal account, nor for an account to which a role gives access on this host.
 func (v *HostView) MayExempt(account string) bool {
 	p := v.chain.Newest()
 	for _, person := range p.People {
@@ -85,7 +88,8 @@ func (v *HostView) MayExempt(account string) bool {
 	return true
 }
 
-// ShowRestore records a restore that begins a new epoch.
+// ShowRestore records that the host received the signed message that the brokers were restored from a backup. It
+// ignores an invalid or outdated message.
 func (v *HostView) ShowRestore(s Signed) {
 	if epoch, at, why := v.chain.Restore(s); why == OK && epoch >= v.epoch {
 		v.epoch = epoch
@@ -93,7 +97,8 @@ func (v *HostView) ShowRestore(s Signed) {
 	}
 }
 
-// ShowRemoval records a removal of this host.
+// ShowRemoval records that the host received a signed message that removes a host. It has an effect only if the message
+// is valid and is about this machine.
 func (v *HostView) ShowRemoval(s Signed) {
 	if name, identity, why := v.chain.Removal(s); why == OK && name == v.host.Name && identity == v.identity {
 		v.removed = true
@@ -108,10 +113,11 @@ func (v *HostView) ShowAnnounced(s Signed, now Now) {
 // ShowRevision records that the host received a revision that, according to a broker, is in force. Call Follow
 // afterwards.
 //
-// If it is the next revision and has no delay, the host must apply it. In two cases, the host must instead treat the
-// policy as forked, and stop granting access. The first is that the stewards signed two revisions with the same number,
-// neither with a delay. The second is that the host has already applied a delayed revision that this one would have
-// replaced or stopped.
+// The host must apply the revision if it is the next in sequence and has no delay.
+//
+// If the host has already applied a different revision with the same number, it may have to treat the policy as forked,
+// and stop granting access. It must do so if stewards signed both revisions and neither has a delay. It must also do so
+// if the applied revision was a delayed one, which the new revision would have replaced or stopped.
 func (v *HostView) ShowRevision(s Signed, now Now) {
 	v.ShowAnnounced(s, now)
 	p, why := decodePolicy(s)
@@ -150,8 +156,9 @@ func (v *HostView) Follow(hashes []string, now Now) Reason {
 	return OK
 }
 
-// adopt applies the revision with this hash, if the host was allowed to. The host may have received it several times
-// with different signatures. One copy with valid signatures whose delay has passed is enough.
+// adopt checks that the host was allowed to apply the policy revision with this hash, and then applies it to the model
+// too. The host may have received several copies with different signatures. It is enough that one copy is validly
+// signed, and that the delay for that copy has passed.
 func (v *HostView) adopt(hash string, now Now) Reason {
 	shown := filter(v.revisions, func(r shownRevision) bool { return r.hash == hash })
 	why := RevisionUnseen
@@ -186,12 +193,13 @@ func (v *HostView) mayStartAnything() Reason {
 	return OK
 }
 
-// isOffline reports whether the host has been out of contact for longer than a role allows.
+// isOffline reports whether the host has gone without a broker's heartbeat for so long that it must refuse this role.
 func (v *HostView) isOffline(role Role, now Now) bool {
 	const connected Seconds = 15 // a host counts as online for three heartbeat intervals
 	return role.Offline.Mode != "window" && now.True-v.contact > max(role.Offline.Grace, connected)
 }
 
-// isBlocked reports whether the message was signed with a blocked key. It does not check the keys that the message
-// requests certificates for. The agent does not either, because the PAM module refuses a login with a blocked key.
+// isBlocked reports whether the message was signed with a blocked key. A request also lists the keys that are to get
+// SSH certificates, and those are not checked. The real agent does not check them either, because the PAM module
+// refuses any login with a blocked key.
 func (v *HostView) isBlocked(m *message) bool { return v.HasBlocked(m.signature.Key) }

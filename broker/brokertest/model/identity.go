@@ -23,15 +23,16 @@ type actor struct {
 	issuer, subject string
 	groups          []string // such as corp:dba
 	passedMFA       bool
-	since, until    Time // the SSO session's lifetime; without a session, until is never
-	// When the user logged in. This can be after the session's start, because some providers backdate a token's issue
-	// time (iat).
+	since, until    Time // when the SSO session starts and ends; without SSO, until is the constant never
+	// When the user logged in at the identity provider. This can be later than the "since" field, which depends on the
+	// token's issue time (iat), because some providers backdate that time.
 	authenticated Time
 	claims        claims
 }
 
-// isAmong reports whether the actor is one of the named users, or in one of the named groups. For users and groups that
-// the policy defines, the actor must have signed with a key from the policy. An SSO token is not enough.
+// isAmong reports whether the actor is one of the named users, or in one of the named groups. An SSO token proves only
+// membership of the identity provider's groups. To match a user or group that the policy defines, the actor must have
+// signed with a key that the policy lists.
 func (p *Policy) isAmong(a actor, names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		return slices.Contains(a.groups, name) || (a.machine && name == a.name) ||
@@ -44,7 +45,8 @@ func (a actor) isSame(b actor) bool {
 	return a.name == b.name || (a.subject != "" && a.issuer == b.issuer && a.subject == b.subject)
 }
 
-// identify returns who signed a message. It is always judged by the newest revision.
+// identify returns who signed a message. It looks the signer up in the newest policy revision, even if the message
+// names an older one.
 func (c Chain) identify(m *message, published Published) (actor, Reason) {
 	p := c.Newest()
 	user := p.People[m.Person]
@@ -64,7 +66,8 @@ func (c Chain) identify(m *message, published Published) (actor, Reason) {
 	return a, OK
 }
 
-// identifyByToken adds what the message's SSO token says to what the policy says.
+// identifyByToken checks the SSO or CI token in a message. It completes the actor a with details from the token, such
+// as the subject, the groups and the session's lifetime.
 func (c Chain) identifyByToken(a actor, m *message, published Published) (actor, Reason) {
 	p := c.Newest()
 	issuer, known := p.Issuers[m.SignIn.Issuer]
@@ -94,8 +97,8 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 		why = a.readUser(p, issuer, binding)
 	}
 
-	// Use the shortest session length since the message was signed, so that raising the limit does not lengthen an
-	// existing session.
+	// End the SSO session at the lowest limit that any policy revision has set since the message was signed. Raising
+	// the limit then does not lengthen an existing session.
 	for _, p := range c[m.Policy.Revision-1:] {
 		lasts := p.Issuers[a.issuer].Lasts
 		if a.machine {
@@ -114,7 +117,8 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 	return a, OK
 }
 
-// readJob reads the token of a workload identity, which is bound to the signing key by its audience.
+// readJob checks the token of a workload identity, and fills in the actor from it. The token's aud claim must equal
+// binding, a hash that ties the token to the key that signed the message.
 func (a *actor) readJob(machine Machine, binding string) Reason {
 	a.machine = true
 	a.subject = a.claims.text("sub")
@@ -130,7 +134,8 @@ func (a *actor) readJob(machine Machine, binding string) Reason {
 	return OK
 }
 
-// readUser reads the token of a user, which is bound to the signing key by its nonce.
+// readUser checks the token of an SSO user, and fills in the actor from it. The token's nonce claim must equal binding,
+// a hash that ties the token to the key that signed the message.
 func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 	token := a.claims
 	a.subject = token.text(issuer.Subject)
@@ -267,7 +272,8 @@ func (c claims) list(path string) (texts []string) {
 	return texts
 }
 
-// keysOfObjects returns those keys of an object claim whose values are non-empty objects.
+// keysOfObjects reads a claim that is a JSON object, and returns the keys whose values are non-empty objects. For
+// {"dba": {"x": 1}, "dev": {}}, it returns only "dba".
 func (c claims) keysOfObjects(path string) (keys []string) {
 	object, _ := c.find(path).(map[string]any)
 	for key, value := range object {

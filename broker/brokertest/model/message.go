@@ -111,7 +111,7 @@ type message struct {
 	Hosts     []string          `json:"hosts"`     // used in requests and decisions
 	Duration  Seconds           `json:"duration"`  // used in requests and decisions
 	Reason    string            `json:"reason"`    // used in requests and decisions
-	Keys      []string          `json:"keys"`      // the keys to certify in a request, or to block in a block
+	Keys      []string          `json:"keys"`      // in a request, the keys that get certificates; in a block, the keys to block
 	Labels    map[string]string `json:"labels"`    // used in requests and host tokens
 	Expires   Time              `json:"expires"`   // used in requests and host tokens
 	Request   string            `json:"request"`   // the hash of the request that a decision is about

@@ -15,7 +15,8 @@ var (
 	domains  = regexp.MustCompile(`^[^@]*?%5c|@.*$`)
 )
 
-// escapeName returns the name of an SSO user, as issuers.name in the manual describes it.
+// escapeName turns the name in an SSO token into a user name. It lower-cases the name, percent-encodes unsafe
+// characters, and limits the length. The manual specifies this under the policy setting issuers.name.
 func escapeName(claimed, subject string) string {
 	name := unsafe.ReplaceAllStringFunc(capitals.ReplaceAllStringFunc(claimed, strings.ToLower), func(char string) string {
 		return hexByte.ReplaceAllString(hex.EncodeToString([]byte(char)), "%$0")
@@ -30,7 +31,8 @@ func escapeName(claimed, subject string) string {
 	return name
 }
 
-// namesakes returns the listed users whose name or account equals an SSO user's name, ignoring its domain parts.
+// namesakes returns the users in the policy who may be the same human as an SSO user. It strips any domain from the SSO
+// name, so that alice@corp becomes alice, and compares the result with each user's name and Unix account.
 func (p *Policy) namesakes(a actor) (users []string) {
 	short := domains.ReplaceAllString(a.name, "")
 	for name, user := range p.People {
@@ -41,8 +43,9 @@ func (p *Policy) namesakes(a actor) (users []string) {
 	return users
 }
 
-// mayCountTwice reports whether an approver might be the same human as the requester, or as an approver whom the policy
-// lists. For example, the SSO user alice@corp might be the listed user alice.
+// mayCountTwice reports whether an approver might be one human acting under two names, such as the SSO user alice@corp
+// and the policy's user alice. That matters if the other name is the requester's, or belongs to one of the role's
+// approvers.
 func (r request) mayCountTwice(by actor) bool {
 	var approvers []string
 	for _, part := range r.role.parts() {

@@ -1,6 +1,7 @@
 package model
 
-// Owner names the human for whom a host has created an account: a listed user, or a subject at an identity provider.
+// Owner identifies the human for whom a host has created a Unix account. That is either a user in the policy (Person
+// and Since), or an SSO identity (Issuer and Subject).
 type Owner struct {
 	Person string
 	// The revision that last added Person to the policy. A name that was removed and added again may belong to someone
@@ -9,8 +10,8 @@ type Owner struct {
 	Issuer, Subject string // Issuer is the provider's URL
 }
 
-// Owners returns all identities of a grant's holder. The holder may use an account that a host has created for any of
-// them.
+// Owners returns every identity that a grant's holder has: their user in the policy, and their SSO identities. The
+// holder may log in to a Unix account that a host has created for any of those identities.
 func (c Chain) Owners(g Grant) map[Owner]bool {
 	p := c.Newest()
 	by := g.request.by

@@ -81,7 +81,7 @@ type Machine struct {
 	Lasts  Seconds           `json:"lasts"`
 }
 
-// Role is some access, with who may request it and who approves.
+// Role is one role in the policy: the access that it gives, who may request it, and who must approve.
 type Role struct {
 	Hosts      Selector   `json:"hosts"`
 	ByLabel    bool       `json:"by_label"`
@@ -127,7 +127,7 @@ type Role struct {
 	} `json:"review"`
 }
 
-// Selector selects hosts.
+// Selector describes a set of hosts: all hosts, or those with certain names or labels.
 type Selector struct {
 	Any    bool              `json:"any"`
 	Names  []string          `json:"names"`
@@ -160,7 +160,7 @@ type Fallback struct {
 	From  []string `json:"from"`
 }
 
-// Stewards sign the next revision.
+// Stewards is the section of the policy that says who must sign the next revision.
 type Stewards struct {
 	Threshold    int      `json:"threshold"`
 	People       []string `json:"people"`
@@ -206,7 +206,7 @@ type ListedKeysOnly struct {
 // Host is what a host knows about itself.
 type Host struct {
 	Name     string
-	Labels   map[string]string // from its token; the policy can replace them
+	Labels   map[string]string // the labels in the host's enrolment token; the policy can override them
 	Pool     string
 	Admitted Time // when the host's first enrolment token was signed
 	Restored Time // the time of the brokers' latest restore from backup that the host knows of

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// repeats reports whether two revisions have the same content. A revision that cancels a delayed revision must repeat
-// the current one in this way.
+// repeats reports whether the next revision leaves the policy's content unchanged. That is required of a revision whose
+// purpose is to cancel a delayed revision.
 func repeats(old, next *Policy) bool { return len(next.Pins) == 0 && sameExcept(old, next) }
 
-// removable lists the fields that onlyRemoves compares one by one. A star stands for any name.
+// removable lists the only policy fields that may change in a revision that just takes rights away. The function
+// onlyRemoves checks how they have changed. A star matches any role name.
 var removable = []string{
 	"expires", "people", "machines", "groups", "operators", "auditors", "auditor_groups", "blockers",
 	"roles.*.eligible", "roles.*.dated", "roles.*.active", "roles.*.review.by",
@@ -20,9 +21,11 @@ var removable = []string{
 	"name", "roles.*.description", // these may change freely
 }
 
-// onlyRemoves reports whether a revision only takes rights away, and so need not wait for stewards.delay; see
-// deploy/protect-admins.md. A change to any field outside removable makes it wait, even a field that the model does not
-// know.
+// onlyRemoves reports whether a revision only takes rights away. Such a revision takes effect without the stewards'
+// delay; see deploy/protect-admins.md.
+//
+// The result is false if the revision changes any field that is not in the removable list, even a field that the model
+// does not know.
 func onlyRemoves(old, next *Policy) bool {
 	if !sameExcept(old, next, removable...) {
 		return false
@@ -31,8 +34,9 @@ func onlyRemoves(old, next *Policy) bool {
 	for key := range next.Pins {
 		strongest := Signature{Key: key, Touched: true, Verified: true}
 		if old.checkOperator(&message{Person: old.ownerOf(key), signature: strongest}) != OK {
-			// A pin vouches for messages that a key has signed. For a former operator's key, that makes doubtful hosts
-			// trusted, which is more than a removal.
+			// next.Pins lists host enrolments and removals that stay valid after their operator has left. This key's
+			// operator left earlier, so listing them now would make doubtful hosts trusted. That is more than taking
+			// rights away.
 			return false
 		}
 	}
@@ -64,8 +68,8 @@ func onlyRemoves(old, next *Policy) bool {
 			return false
 		}
 		if len(next.People) < len(old.People) && role.OwnAccount != "" && old.Roles[name].isOpenToDirectory() {
-			// Removing a user must wait here, because it frees their Unix account, which an SSO user could then claim
-			// through this role.
+			// Removing a user is not harmless here. It frees their Unix account, which an SSO user could then claim as
+			// their own through this role.
 			return false
 		}
 	}
@@ -81,8 +85,9 @@ func (r Role) isWithin(old Role) bool {
 		approvers = append(approvers, part.From...)
 	}
 
-	// quorum puts a role's approval requirements into a form that can be compared. It ignores their order, and leaves
-	// out the approvers whom the new role has dropped entirely.
+	// quorum returns a role's approval requirements as sorted strings, so that the old and the new role can be
+	// compared. It leaves out anyone who is no longer an approver at all, so that removing an approver makes no
+	// difference.
 	quorum := func(role Role) (parts []string) {
 		for _, part := range role.parts() {
 			stay := filter(part.From, func(name string) bool { return slices.Contains(approvers, name) })
@@ -99,8 +104,9 @@ func (r Role) isWithin(old Role) bool {
 		areWithin(r.eligibilities(), old.eligibilities()) && areWithin(r.Active, old.Active)
 }
 
-// areWithin reports whether the new eligibility entries give no more than the old ones. Each must match an old entry,
-// but may shorten its time or add a host limit where there was none.
+// areWithin reports whether the new eligibility entries give no more access than the old ones. Each new entry needs an
+// old entry for the same user or group, whose dates include the new dates. The old entry must also be for the same
+// hosts, or for all hosts.
 func areWithin(entries, old []Eligibility) bool {
 	return all(entries, func(e Eligibility) bool {
 		return slices.ContainsFunc(old, func(o Eligibility) bool {

@@ -80,8 +80,8 @@ func (r request) checkSigner() Reason {
 	}
 	at := r.Created
 	if r.role.needsNoApproval() {
-		// Measure the login's age at the start of the window. The requester could backdate Created, and there is no
-		// approver to notice.
+		// Require the SSO login to be recent when the grant starts, and not just at the request's creation time. The
+		// requester could backdate that time, and this role has no approver who would notice.
 		at = r.earliestStart()
 	}
 	return r.role.checkMFA(r.factor(), r.by, r.signature, at)
@@ -129,13 +129,15 @@ func (r Role) eligibilities() []Eligibility {
 
 func (e Eligibility) end() Time { return cmp.Or(e.Until, never) }
 
-// validFor returns the entries that name the actor and are valid at a moment.
+// validFor returns the eligibility entries that apply to the actor, directly or through a group, and whose dates
+// include the given time.
 func (p *Policy) validFor(a actor, at Time, entries []Eligibility) []Eligibility {
 	return filter(entries, func(e Eligibility) bool { return p.isAmong(a, e.Who) && e.From <= at && at < e.end() })
 }
 
-// isActiveUnder reports whether the requester is in the role's "active" list, whose users need no approval. Their
-// entries must cover every requested host, and be valid at the request's earliest start.
+// isActiveUnder reports whether the request needs no approval under revision p, because the requester is in the role's
+// "active" list. The requester's entries in that list must together cover every requested host, and be valid at the
+// request's earliest start.
 func (r request) isActiveUnder(p *Policy) bool {
 	var hosts []string
 	for _, e := range p.validFor(r.by, r.earliestStart(), p.Roles[r.Role].Active) {
@@ -147,8 +149,8 @@ func (r request) isActiveUnder(p *Policy) bool {
 	return len(r.Hosts) > 0 && subset(r.Hosts, hosts)
 }
 
-// eligibleUntil returns when the requester's eligibility ends according to revision p. It returns zero if they are not
-// eligible at the time from. If a host is given, only eligibility for that host counts.
+// eligibleUntil returns when the requester stops being eligible for the role, according to revision p. It returns zero
+// if they are not eligible at the given start time. If h is not nil, only eligibility for that host counts.
 func (r request) eligibleUntil(p *Policy, from Time, h *Host) (until Time) {
 	role := p.Roles[r.Role]
 	entries := role.Active

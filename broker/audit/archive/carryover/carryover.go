@@ -54,7 +54,8 @@ func (b *Carryover) Sum() statement.Hash { return b.orEmpty().head.Sum }
 // Until returns the time of the last event.
 func (b *Carryover) Until() statement.Time { return b.orEmpty().head.Until }
 
-// Kept returns the events that are still needed, in order. The caller must not change them.
+// Kept returns the archived events of which the snapshot has copies, such as policies and host enrolments, in log
+// order. The caller must not change them.
 func (b *Carryover) Kept() []Kept { return b.orEmpty().kept }
 
 // Bytes returns the encoding. The caller must not change it.
@@ -100,8 +101,8 @@ func encode(h head, state []byte, leaves [][]byte) ([]byte, error) {
 	return data, nil
 }
 
-// Parse decodes a snapshot, and retains data. The result is unverified until it is compared with an operator's signed
-// message.
+// Parse decodes a snapshot. The result keeps a reference to the data slice. It is unverified until its hash has been
+// compared with the hash that an operator signed.
 func Parse(data []byte) (*Carryover, error) {
 	parts, err := split(data)
 	if err != nil {

@@ -1,13 +1,14 @@
-// Package carryover builds and reads archive snapshots. A snapshot (a Carryover) replaces the archived events of an
-// audit log. It holds the state that they lead to, the right edge of their Merkle tree, and the few events that are
-// still needed.
+// Package carryover builds and reads archive snapshots. A snapshot (a Carryover) lets brokers continue an audit log
+// without its archived events. It holds the brokers' state after those events, the Merkle tree hashes that are needed
+// to append to the log, and copies of the few events that are still needed. New brokers, backups and the verification
+// of the next period all start from a snapshot.
 //
-// A snapshot depends only on the events. The operator's client builds it from a verified audit log and signs its hash.
-// Each broker rebuilds it from its own events, and drops them only if the hashes match. New brokers, backups and the
-// verification of the next period all start from it.
+// The same events always give the same snapshot. The operator's client builds the snapshot from a verified audit log
+// and signs its hash. Each broker rebuilds the snapshot from its own events, and deletes those events only if the
+// hashes match.
 //
-// Its encoding and the choice of events that it keeps must therefore never change. Any change requires a new first line
-// and a new rules version.
+// So neither the encoding nor the choice of copied events may change within a format. A change requires a new format
+// header (firstLine) and a new rules version.
 //
 // Read carryover.go first, then builder.go.
 package carryover

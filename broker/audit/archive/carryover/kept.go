@@ -12,22 +12,25 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// slot is a key for the events that an archive snapshot keeps, such as "the enrolment of host db1". Each slot holds
-// only its newest event. The slot is dropped once its host, request or session is no longer in the brokers' state.
+// slot is the key under which an archive snapshot keeps a copy of an event, such as "the enrolment of host db1". A
+// newer event with the same key replaces the older one. The copy is deleted once the brokers' state no longer has the
+// host, request or session that it is about.
 type slot struct {
 	about thing
 	name  string
 	kind  string
 }
 
-// thing is what an event can be about.
+// thing is the kind of object that an event is about, such as a host or a request.
 type thing int
 
 const (
 	aboutDeployment thing = iota // events about the deployment are kept for ever
 	aboutHost
 	aboutRequest
-	aboutReport // A break-glass session, or a request made on a host. The slot's name is the log index of the host's report.
+	// The event is a host's report of a break-glass session, or of a request made on the host. slot.name is then the
+	// event's log index.
+	aboutReport
 )
 
 // ofEarlierMachine lists the kinds of kept events that are dropped when a host name is enrolled again, because they
@@ -73,8 +76,8 @@ func slotsOf(ev event.Event) []slot {
 }
 
 // slotsOfKeys returns one slot for each SSH key that a message blocks or unblocks, so that the snapshot keeps the
-// newest message about each key. Brokers must be able to send that message to hosts, and their state does not store
-// unblocks.
+// newest message about each key. Brokers need that message to send it to hosts. They cannot take it from their state,
+// which does not store unblocks.
 func slotsOfKeys(p statement.Proof) (slots []slot) {
 	var block statement.Block
 	_ = json.Unmarshal(p.Payload, &block) // the state machine has already validated the payload
@@ -84,9 +87,10 @@ func slotsOfKeys(p statement.Proof) (slots []slot) {
 	return slots
 }
 
-// neededBy returns a function that reports whether a kept event is still needed, because its host, request or session
-// is still in the state. Dropping the other events is safe: anything that has left the state can return only with a new
-// event.
+// neededBy returns a function that reports whether the snapshot must still keep the event in a slot. It must if the
+// event's host, request or session is still in the brokers' state.
+//
+// Deleting the other events is safe. Something that has left the state can come back only through a new event.
 func neededBy(state *fsm.State) func(slot) bool {
 	reports := map[string]bool{}
 	reviews := map[broker.Stem]bool{}

@@ -29,7 +29,9 @@ type credentialProcess struct {
 	mu      sync.Mutex // held while the command runs, so that parallel requests cause only one prompt
 	keys    credentials.Credentials
 	renewAt time.Time
-	failure error // a failure is never retried, because every remaining file would prompt the user again
+	// The error from running the command. It is not run again after a failure, because the user would then be prompted
+	// once for every remaining file.
+	failure error
 }
 
 // current returns the credentials, and renews them first if they are about to expire.
@@ -60,8 +62,9 @@ func (p *credentialProcess) renew(ctx context.Context, now func() time.Time) err
 		return fmt.Errorf("printed credentials that expired at %s; log in again, and check this computer's clock",
 			p.keys.Expires.Format(time.RFC3339))
 	}
-	// Renew renewalMargin before the expiry, but use the credentials for at least half of their remaining life. A
-	// command with its own cache may return credentials that are already within that margin.
+	// Renew the credentials five minutes (renewalMargin) before they expire, but not before half of their remaining
+	// life has passed. The second rule is for commands with their own cache, which may return credentials with less
+	// than five minutes left.
 	p.renewAt = p.keys.Expires.Add(-min(renewalMargin, left/2))
 	return nil
 }
@@ -80,7 +83,8 @@ func (p *credentialProcess) run(ctx context.Context) ([]byte, error) {
 	case max(len(stdout), len(stderr)) > maxProcessOutput:
 		return nil, fmt.Errorf("printed more than %d bytes; it must print only the credentials", maxProcessOutput)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
-		// The cause is not wrapped, because callers take fs.ErrNotExist to mean a missing file in the archive.
+		// Use %v and not %w. The cause could be fs.ErrNotExist, which callers would take to mean that an archive file
+		// is missing.
 		return nil, fmt.Errorf("failed: %v (error output: %.500q); run that command in a terminal, and log in if it asks",
 			cmp.Or(context.Cause(ctx), err), strings.TrimSpace(string(stderr)))
 	}

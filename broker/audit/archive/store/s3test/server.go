@@ -93,10 +93,11 @@ func (s Server) Environment(who string) map[string]string {
 		"AWS_SECRET_ACCESS_KEY": who + "-secret"}
 }
 
-// Shell runs a script in an empty directory. The programs aws and mc reach the server as that user; mc calls it minio.
+// Shell runs a shell script in an empty directory. In the script, the aws and mc commands connect to this server as the
+// given user. For mc, the server has the alias "minio".
 func (s Server) Shell(t testing.TB, who, script string) {
 	t.Helper()
-	// An AWS CLI that is too old for AWS_ENDPOINT_URL_S3 would contact Amazon.
+	// Always pass --endpoint-url. Old versions of the AWS CLI ignore AWS_ENDPOINT_URL_S3, and would contact Amazon.
 	const pinEndpoint = `aws() { command aws --endpoint-url "$AWS_ENDPOINT_URL_S3" "$@"; }; `
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", pinEndpoint+script)
 	cmd.Dir = t.TempDir()
