@@ -25,7 +25,7 @@ type Ended struct {
 type Dossier struct {
 	Request      statement.Proof   `json:"request"`
 	Decisions    []statement.Proof `json:"decisions"`    // approvals and denials, in any order
-	Certificates []statement.Proof `json:"certificates"` // signed by the holder; each adds one key
+	Certificates []statement.Proof `json:"certificates"` // the holder's signed requests to add another SSH key to the grant
 	Ended        *Ended            `json:"ended"`        // nil unless the request or grant was ended early
 }
 

@@ -12,9 +12,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// eligibleAt returns the requester's eligibility entries that are valid at the given time, whatever their hosts, and
-// when the last of them ends. For a preapproved request it considers only the role's Active list, so that the grant
-// cannot outlast the preapproval.
+// eligibleAt returns the policy entries that make the requester eligible at the given time, on any host. It also
+// returns the latest of their end times.
+//
+// If the request is preapproved, only the entries in the role's Active list count, so that the grant cannot outlast the
+// preapproval.
 func eligibleAt(doc *policy.Document, req SignedRequest, from statement.Time) (eligibilities []policy.Eligibility,
 	last statement.Time) {
 	all := doc.EligibilityOf(req.Person, req.Role)
@@ -36,9 +38,9 @@ func eligibleAt(doc *policy.Document, req SignedRequest, from statement.Time) (e
 	return eligibilities, last
 }
 
-// eligibleSince returns the limits that earlier policy revisions put on the requester's eligibility. It calls
-// eligibleAt for each earlier revision, starting with the one that the request names, and leaves out duplicate and
-// unlimited results. It also returns the earliest of their ends.
+// eligibleSince returns the requester's eligibility entries under each past revision since the request was made. It
+// skips a revision if the eligibility was unlimited, or the same as under a revision that is already included. The
+// second result is the earliest time at which the eligibility ends under any of these revisions.
 //
 // This keeps a new revision from lengthening a grant. If a grant was cut short because the eligibility ended on Friday,
 // it still ends on Friday after the stewards renew the eligibility.
@@ -89,9 +91,11 @@ func (g Grant) On(h Host) Grant {
 	return g
 }
 
-// eligibleUntilOn returns when the holder's eligibility for a host ends, considering only the entries that cover the
-// host at the given time. If no entry covers the host, it returns Never, meaning no limit. That gives no access: the
-// result is only used to shorten a window, and LiveOn separately refuses a host for which the holder is not eligible.
+// eligibleUntilOn returns when the holder's eligibility for a host ends. It considers only the entries that cover the
+// host at the given time.
+//
+// If there is no such entry, it returns Never. That is safe, because the result is used only to shorten a grant's
+// window. Grant.LiveOn separately refuses a host for which the holder is not eligible.
 func eligibleUntilOn(eligibilities []policy.Eligibility, h Host, from statement.Time) statement.Time {
 	last := statement.Time(0)
 	for _, e := range eligibilities {
@@ -109,14 +113,15 @@ func eligibleUntilOn(eligibilities []policy.Eligibility, h Host, from statement.
 	return last
 }
 
-// eligibleOn reports whether the holder is eligible on this host when the window begins. Prove leaves Eligible empty
-// only if the eligibility is unlimited.
+// eligibleOn reports whether the holder is eligible on this host at the start of the grant's window. An empty
+// g.Eligible means that the holder is eligible on every host, with no end date.
 func (g Grant) eligibleOn(h Host) bool {
 	return len(g.Eligible) == 0 || slices.ContainsFunc(g.Eligible,
 		func(e policy.Eligibility) bool { return e.Covers(h.Name, h.Labels, g.From) })
 }
 
-// checkRoleRequirements checks a request's reason, ticket, SSO login and MFA against what the role requires.
+// checkRoleRequirements checks that a request comes with everything that its role requires: a reason, a ticket, an SSO
+// login and MFA.
 func checkRoleRequirements(doc *policy.Document, role policy.Role, req SignedRequest) error {
 	reasonLength := utf8.RuneCountInString(req.Reason)
 	switch {
@@ -131,8 +136,9 @@ func checkRoleRequirements(doc *policy.Document, role policy.Role, req SignedReq
 	}
 
 	freshAt := req.Created
-	// Without approval, the SSO login must still be recent when the window starts. The creation time is not enough: the
-	// requester could backdate it, and there is no approver to notice.
+	// If the role needs no approval, the SSO login must still be recent when the access starts. The requester could
+	// otherwise use an old login, by backdating the request and scheduling its start for later. There would be no
+	// approver to notice.
 	if role.NeedsNoApproval() {
 		freshAt = req.EarliestStart()
 	}
@@ -142,8 +148,8 @@ func checkRoleRequirements(doc *policy.Document, role policy.Role, req SignedReq
 	return mfa.CheckRequest(role.Factors.Ask, req.Signer, req.Role)
 }
 
-// needsTouch reports whether a security key must sign the request. A workload identity has no such key and is exempt;
-// its role must trust the identity provider instead.
+// needsTouch reports whether the request must be signed with a security key. A workload identity, such as a CI job, has
+// no security key and is exempt. Its role must list the identity provider under "trusts" instead.
 func (req SignedRequest) needsTouch(role policy.Role) bool {
 	return role.NeedsTouch() && (req.SignedIn == nil || !req.SignedIn.Machine)
 }
@@ -175,7 +181,7 @@ func checkCertificateSigner(doc *policy.Document, req SignedRequest, o statement
 	if doc.V > 2 {
 		return mfa.CheckMessage(doc.RequestFactor(req.Request), o)
 	}
-	return mfa.CheckMessage(role.Factors.Ask, o) // older policies require MFA of preapproved users too
+	return mfa.CheckMessage(role.Factors.Ask, o) // up to policy format version 2, preapproved users need MFA too
 }
 
 // Never is later than any valid timestamp.

@@ -21,21 +21,22 @@ type Grant struct {
 	Keys     []statement.Key      `json:"keys"`     // sorted; only these keys may get certificates
 	Accounts []statement.Account  `json:"accounts"` // the accounts that the holder may log in to with SSH
 	Sudo     []policy.SudoRule    `json:"sudo"`
-	SudoFrom statement.Account    `json:"sudo_from,omitzero"` // a shared account from which the sudo rules work; see SudoCaller
+	SudoFrom statement.Account    `json:"sudo_from,omitzero"` // the shared account that may call sudo, if any; see SudoCaller
 	Groups   []policy.UnixGroup   `json:"groups,omitempty"`   // Unix groups that the holder joins on the hosts during the window
 	Permit   []policy.Permission  `json:"permit,omitempty"`
 	Offline  policy.Offline       `json:"offline"`
-	Reach    policy.Selector      `json:"reach"` // the role's selector: each host compares it with its own labels
+	Reach    policy.Selector      `json:"reach"` // the hosts that the role covers; each host checks that it is among them
 
 	Labels map[string]string `json:"labels,omitempty"` // set if the request selects hosts by label instead of by name
-	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // the requester's SSO login, with only the role's groups
+	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // the requester's SSO login, with only the groups eligible for the role
 
-	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // whether the holder may log in to their own account
+	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // whether the grant allows logins to the holder's personal account
 	Record     policy.Record     `json:"record,omitzero"`      // session recording
 
 	Admin statement.Admin `json:"admin,omitzero"` // the duty that an admin role gives; such a grant has no hosts or keys
 
-	// The holder's eligibilities under the current policy; empty if one of them is unlimited in both time and hosts.
+	// Eligible lists the entries in the current policy that make the holder eligible, with their limits on dates and
+	// hosts. It is empty if the holder is eligible without such limits.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
 	// Earlier holds the holder's eligibilities under each earlier revision since the request. Their end dates still
 	// apply, so a revision that renews an eligibility does not lengthen an existing grant.
@@ -43,8 +44,8 @@ type Grant struct {
 
 	Extends GrantID        `json:"extends,omitzero"` // the earlier grant whose sessions continue under this one
 	Alarm   bool           `json:"alarm,omitzero"`   // granted without approval; see RaisesAlarm
-	Newest  statement.Time `json:"newest"`           // when the newest message in the grant proof was created
-	Expires statement.Time `json:"policy_expires"`   // when the policy that proved the grant expires
+	Newest  statement.Time `json:"newest"`           // the latest creation time among the grant's signed messages
+	Expires statement.Time `json:"policy_expires"`   // the expiry of the policy under which the grant was verified
 	Ended   *Ended         `json:"ended"`            // nil unless the grant was ended early; never set by Prove
 
 	// Only Prove sets the next two fields, and they are never stored.
@@ -56,7 +57,8 @@ type Grant struct {
 // otherwise the holder's own.
 func (g Grant) SudoCaller() statement.Account { return cmp.Or(g.SudoFrom, g.Account) }
 
-// Extensions returns the extensions that the grant's certificates may have besides permit-pty.
+// Extensions returns the OpenSSH certificate extensions that the grant allows, such as permit-port-forwarding. It omits
+// permit-pty, which is always allowed.
 func (g Grant) Extensions() []string {
 	var names []string
 	for _, permission := range g.Permit {
@@ -67,15 +69,16 @@ func (g Grant) Extensions() []string {
 
 // Host holds the facts about a host that decide whether a grant is valid on it.
 //
-// The host refuses a grant that was requested before the Admitted time, because the requester cannot have meant this
-// machine. The exception is a grant that selects hosts by label alone, which is meant to cover hosts that enrol later.
+// The host refuses a grant that was requested before the host got its first enrolment token (Admitted), because the
+// requester cannot have meant this machine. The exception is a grant that selects hosts by label alone, which is meant
+// to cover hosts that enrol later.
 //
-// The host refuses every grant that was requested before the Restored time. Such a grant may have been revoked, and
-// restoring the brokers from a backup may have lost the revocation.
+// The host also refuses every grant that was requested before the brokers were last restored from a backup (Restored).
+// Such a grant may have been revoked, and the revocation may have been lost in the restore.
 type Host struct {
 	Name     statement.HostName
 	Labels   map[string]string
-	Admitted statement.Time // when an operator or a pool signed the host's enrolment token; zero if never
+	Admitted statement.Time // when the host's first enrolment token was signed; zero if it never had one
 	Restored statement.Time // when the newest restore that the host knows of was signed; zero if none
 }
 

@@ -7,11 +7,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file answers "which hosts could honour this grant?" for brokers, hosts, clients and readers of the audit log.
-// A host that it selects may still refuse the grant: see LiveOn.
+// This file works out which hosts a grant is meant for. Brokers, hosts, clients and readers of the audit log all use
+// it. Such a host may still refuse the grant for other reasons; see Grant.LiveOn.
 
-// Names reports whether the request and its approvals cover a host. A grant by label has Hosts only if an approver
-// named some. It does not check that the role selects the host.
+// Names reports whether a host was both requested and approved. It does not check that the grant's role covers the
+// host.
+//
+// If the request selects hosts by label, g.Hosts is normally empty. It is set only if an approver limited the grant to
+// certain hosts, and the host must then match both the labels and that list.
 func (g Grant) Names(host statement.HostName, labels map[string]string) bool {
 	if len(g.Labels) == 0 {
 		return slices.Contains(g.Hosts, host)
@@ -19,11 +22,12 @@ func (g Grant) Names(host statement.HostName, labels map[string]string) bool {
 	return policy.Selector{Names: g.Hosts, Labels: g.Labels}.Selects(host, labels)
 }
 
-// HasOpenHosts reports whether labels alone select the grant's hosts, so that nobody can list them from the grant.
+// HasOpenHosts reports whether the grant selects its hosts only by label. The grant then contains no list of its hosts.
 func (g Grant) HasOpenHosts() bool { return len(g.Hosts) == 0 && g.Admin == "" }
 
-// Selects reports whether a grant is meant for a host under the revision that proved it: the grant lists the host, or
-// its labels and its role select the host.
+// Selects reports whether a grant is meant for a host. Either the grant lists the host by name, or the host matches
+// both the requested labels and the role's host selector. That selector (g.Reach) comes from the policy revision under
+// which the grant was verified.
 func Selects(g Grant, host statement.HostName, labels map[string]string) bool {
 	return g.Names(host, labels) && (len(g.Hosts) > 0 || g.Reach.Selects(host, labels))
 }

@@ -33,8 +33,8 @@ func (g Grant) Phase(now statement.Time) Phase {
 	}
 }
 
-// RaisesAlarm reports whether opening the grant raises an alert. An emergency grant does. Using a role that requires no
-// approval is routine, and raises one only if the policy asks for that.
+// RaisesAlarm reports whether the grant raises an alert because nobody approved it. For an emergency role, it does.
+// Using any other role that needs no approval is routine, and raises an alert only if the policy asks for that.
 func (g Grant) RaisesAlarm(doc *policy.Document) bool {
 	role := doc.Roles[g.Role]
 	set := doc.Alerts[policy.UnapprovedGrant]
@@ -42,8 +42,8 @@ func (g Grant) RaisesAlarm(doc *policy.Document) bool {
 	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
 }
 
-// IsUnapproved reports whether the grant was given without any approval. It differs from the Alarm field in one case: a
-// holder on the role's Active list counts as approved by the stewards, unless the role is an emergency role.
+// IsUnapproved reports whether the grant was given without any approval. Unlike g.Alarm, it is false if the stewards
+// have preapproved the holder in the role's Active list. Preapproval is ignored for emergency roles.
 func (g Grant) IsUnapproved(doc *policy.Document) bool {
 	doc = doc.As(g.SignIn)
 	active := doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From) || doc.ActiveEverywhere(g.Person, g.Role, g.From)

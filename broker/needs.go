@@ -44,7 +44,8 @@ func Needs(c policy.Chain, d Dossier, now statement.Time) []Need {
 	return checked.Needs(now)
 }
 
-// Needs returns the parts of the quorum that are still open.
+// Needs returns the approvals that the request still lacks, with one entry for each part of the quorum that is not yet
+// satisfied.
 func (t Tally) Needs(now statement.Time) []Need {
 	t = t.withinCap(now)
 	people := t.approversAt(now)
@@ -65,8 +66,8 @@ func (t Tally) Needs(now statement.Time) []Need {
 	return needs
 }
 
-// withinCap returns a copy of t without the passkey approvals that exceed the role's limit. It drops the latest
-// approvals that the quorum does not need.
+// withinCap enforces the role's limit on how many approvals may be signed with passkeys. It returns a copy of t without
+// the excess passkey approvals. The newest are dropped first, but never an approval that the quorum needs.
 func (t Tally) withinCap(now statement.Time) Tally {
 	var taps []Approval
 	for _, a := range t.approvals {
@@ -102,8 +103,8 @@ func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 	return []Need{{Count: left, From: from, Groups: t.directoryGroups(now.Sub(t.requestedAt), t.doc.Roles[t.role].ReviewQuorum()...)}}
 }
 
-// directoryGroups returns the directory groups that may approve for these parts of the quorum, including the fallback
-// approvers for a request of this age.
+// directoryGroups returns the SSO groups whose members may approve for the given parts of the quorum. Groups that are
+// fallback approvers are included if the request is old enough for them to approve.
 func (t Tally) directoryGroups(age statement.Seconds, parts ...policy.Part) []policy.Name {
 	var names []policy.Name
 	for _, part := range parts {
@@ -126,8 +127,8 @@ func (t Tally) HasExtra(extra int, now statement.Time) bool {
 	return extra == 0 || len(t.withinCap(now).approversAt(now)) >= policy.Slots(t.parts)+extra
 }
 
-// CanHaveExtra reports whether the role has enough approvers for HasExtra ever to be true. A directory group is assumed
-// to have enough members.
+// CanHaveExtra reports whether the role has enough approvers to give its usual approvals plus the given number of extra
+// approvals. The size of an SSO group is unknown, so it is assumed to be large enough.
 func (t Tally) CanHaveExtra(extra int) bool {
 	others := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool { return t.doc.MayBeSameUser(p, t.requester) })
 	return len(others) >= policy.Slots(t.parts)+extra || len(policy.DirectoryGroups(t.doc.Roles[t.role].ApproverNames())) > 0

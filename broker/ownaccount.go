@@ -7,10 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkOwnAccount checks a request that was made with only an SSO login, that is, with a key that the policy does not
-// list. If the requester is a user in the policy, the role must not log them in to their personal account, because the
-// stewards have reserved that account for the user's listed keys. And if the role needs a personal account, the
-// requester must have one.
+// checkOwnAccount applies two rules about personal Unix accounts to a request that was made with only an SSO login, and
+// not with a key that the policy lists.
+//
+// A user who is in the policy cannot get a login to their personal account this way, because the stewards have reserved
+// that account for the user's listed keys. And if the role needs a personal account, the requester must have one.
 func checkOwnAccount(doc *policy.Document, role policy.Role, req SignedRequest) error {
 	if !req.SignedIn.ProvidersWord() {
 		return nil
@@ -31,7 +32,8 @@ func (g Grant) OpensOwn(account statement.Account) bool {
 	return g.OwnAccount != policy.OwnAccountNone && account != "" && account == g.Account
 }
 
-// Logins returns the accounts that the grant logs in to: the role's, then the holder's own if the role allows it.
+// Logins returns the Unix accounts that the holder may log in to. The role's shared accounts come first, followed by
+// the holder's personal account if the role allows that.
 func (g Grant) Logins() []statement.Account {
 	if !g.OpensOwn(g.Account) {
 		return g.Accounts

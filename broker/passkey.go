@@ -25,16 +25,16 @@ func checkPasskey(doc *policy.Document, o statement.Opened) error {
 // filled returns how many of the quorum's required approvals are present at the given time, counting no more passkey
 // approvals than the role allows.
 //
-// It does not have to try every choice of passkeys. Assigning approvers to the quorum's slots is a bipartite matching.
-// Starting from the best matching without passkeys, each allowed passkey fills one more slot, up to the size of the
-// best matching with all approvals.
+// There is no need to try every subset of the passkey approvals. Assigning approvers to the required approvals is a
+// bipartite matching, which can always be grown by one approver at a time. So each allowed passkey adds one to the
+// count without passkeys, until the count with all approvals is reached.
 func (t Tally) filled(at statement.Time) int {
 	all := policy.Filled(t.parts, t.approversAt(at), t.approvesPart(at))
 	byPasskey := func(a Approval) bool { return a.Passkey }
 	if !slices.ContainsFunc(t.approvals, byPasskey) {
 		return all
 	}
-	t.approvals = slices.DeleteFunc(slices.Clone(t.approvals), byPasskey) // t is a copy
+	t.approvals = slices.DeleteFunc(slices.Clone(t.approvals), byPasskey) // changes only this method's copy of t
 	withoutPasskeys := t.filled(at)
 	return min(all, withoutPasskeys+t.doc.Roles[t.role].Passkeys)
 }

@@ -18,7 +18,7 @@ func Passkey(p statement.Person) signtest.Passkey {
 	return signtest.NewPasskey(string(p), string(Page))
 }
 
-// AddPasskeys sets Page in a policy, and lists a passkey for each of the users.
+// AddPasskeys adds the test's mobile approval server (Page) to a policy, and gives each of the users a passkey.
 func AddPasskeys(doc *policy.Document, people ...statement.Person) {
 	doc.Page = Page
 	for _, p := range people {
@@ -28,7 +28,8 @@ func AddPasskeys(doc *policy.Document, people ...statement.Person) {
 	}
 }
 
-// Tap signs any payload with a passkey, even one that statement.Sign would refuse.
+// Tap signs a payload with a passkey. Unlike statement.Sign, it does not validate the payload, so tests can sign
+// invalid messages.
 func (d *Deployment) Tap(key signtest.Passkey, kind statement.Kind, payload []byte) statement.Proof {
 	d.T.Helper()
 	signature, err := sshsig.Sign(bytes.NewReader(payload), key, sshsig.HashSHA512, kind.Namespace())

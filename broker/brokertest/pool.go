@@ -56,7 +56,8 @@ func (p *Pools) AddTo(doc *policy.Document) {
 		"web-vm": {Issuer: "cloud", Claims: map[string]string{"sub": "web"}, Lasts: 3600}}
 }
 
-// InstanceToken returns the identity token that the cloud would issue to an instance for an audience.
+// InstanceToken returns the ID token that a cloud provider would issue to a VM instance. The audience becomes the
+// token's "aud" claim.
 func (p *Provider) InstanceToken(instance, audience string) string {
 	return p.Token(Claims{"iss": p.Issuer().URL, "aud": audience, "iat": int64(Now()), "sub": "web", "instance": instance})
 }
@@ -75,8 +76,8 @@ func (p *Pools) ByKey(name statement.HostName) TokenFile {
 	return TokenFile{file.Chain, file.Token, ed25519.NewKeyFromSeed(file.Secret)}
 }
 
-// ByInstance returns a host token for the pool web, with an identity token from cloud, which need not be the genuine
-// provider.
+// ByInstance returns an enrolment token with which a cloud instance joins the pool "web". The given provider signs the
+// ID token inside it. Tests can pass an impostor instead of the genuine provider.
 func (p *Pools) ByInstance(cloud *Provider, instance string) TokenFile {
 	p.T.Helper()
 	file, err := p.request("web").ByMachine(func(audience string) (string, error) {
@@ -86,7 +87,8 @@ func (p *Pools) ByInstance(cloud *Provider, instance string) TokenFile {
 	return TokenFile{file.Chain, file.Token, ed25519.NewKeyFromSeed(file.Secret)}
 }
 
-// Enrol signs a machine's enrolment with a token. later is added to its timestamp.
+// Enrol returns a machine's signed enrolment message for a token. The argument "later" moves the message's timestamp
+// that many seconds forward.
 func (p *Pools) Enrol(token TokenFile, name statement.HostName, identity ssh.Signer, later statement.Seconds) statement.Proof {
 	p.T.Helper()
 	body, signers := p.DraftEnrolment(token, name, identity)

@@ -84,8 +84,8 @@ func (p *Provider) Token(claims Claims) string {
 	return token
 }
 
-// SignIn returns a fresh SSO token for the subject "id-NAME", bound to key. more replaces or adds claims, such as
-// "groups".
+// SignIn returns a new SSO token for the named user, bound to the given SSH key. The token's subject is "id-NAME".
+// Claims in the argument "more", such as "groups", are added to the default claims or replace them.
 func (p *Provider) SignIn(deployment statement.Hash, name string, key ssh.Signer, more Claims) statement.SignIn {
 	p.T.Helper()
 	return p.commit(deployment, key, "nonce", Claims{"aud": "pim-ssh", "sub": "id-" + name, "preferred_username": name,
@@ -120,7 +120,8 @@ func (p *Provider) must(err error) {
 	}
 }
 
-// SignedIn sets the key and the SSO token that a user's messages will use. The policy need not list the user.
+// SignedIn logs a user in with SSO: their later messages are signed with the given key and carry the token s. This also
+// works for a user whom the policy does not list.
 func (d *Deployment) SignedIn(p statement.Person, key ssh.Signer, s statement.SignIn) {
 	if d.signIns == nil {
 		d.signIns = map[statement.Person]statement.SignIn{}

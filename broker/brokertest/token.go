@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HostToken is an enrolment token of the operator dave, as a file for `pim-hostd enrol`.
+// HostToken returns the contents of a token file for `pim-hostd enrol`. The operator dave signs the token.
 func (d *Deployment) HostToken(name statement.HostName, labels map[string]string) []byte {
 	d.T.Helper()
 	return d.HostTokenBy("dave", d.Keys["dave"], name, labels, func(t *statement.HostToken) {
@@ -27,7 +27,8 @@ type TokenFile struct {
 	Secret ed25519.PrivateKey
 }
 
-// HostTokenBy returns an enrolment token in a user's name, signed by any key. Edit may change it before it is signed.
+// HostTokenBy returns an enrolment token that claims to come from the user p. The signer need not be that user's key.
+// If the edit callback is not nil, it can modify the token before signing.
 func (d *Deployment) HostTokenBy(p statement.Person, signer ssh.Signer, name statement.HostName,
 	labels map[string]string, edit func(*statement.HostToken)) TokenFile {
 	d.T.Helper()
@@ -44,7 +45,7 @@ func (d *Deployment) HostTokenBy(p statement.Person, signer ssh.Signer, name sta
 	return TokenFile{d.Chain.Proofs(), proof, secret}
 }
 
-// File encodes the token as `pim-hostd enrol` reads it.
+// File encodes the token in the file format that `pim-hostd enrol` reads.
 func (f TokenFile) File(t testing.TB) []byte {
 	t.Helper()
 	file, err := json.Marshal(map[string]any{"chain": f.Chain, "token": f.Token,
@@ -65,7 +66,8 @@ func (d *Deployment) Enrolment(name statement.HostName, tier string, identity ss
 	return p
 }
 
-// DraftEnrolment returns what a machine signs when it enrols under a token, and the two keys that sign it.
+// DraftEnrolment returns a machine's unsigned enrolment message, and the two keys that must sign it: the token's
+// one-time key and the machine's identity key.
 func (d *Deployment) DraftEnrolment(token TokenFile, name statement.HostName, identity ssh.Signer) (statement.Enrolment, []ssh.Signer) {
 	d.T.Helper()
 	once, err := ssh.NewSignerFromSigner(token.Secret)

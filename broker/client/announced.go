@@ -12,12 +12,12 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Announced is a policy revision that is signed but not yet in effect. It waits for a delay, so that stewards can
-// object.
+// Announced is a policy revision that is signed, but takes effect only after a delay in which stewards can object.
 //
-// If custodians signed it, this client counts the delay from when it first saw the revision. If stewards signed it, the
-// client takes the end of the delay from the brokers. Otherwise a user who runs the client once a week would start the
-// delay late, and could verify nothing until it ended.
+// If custodians signed the revision, the delay starts when this client first sees the revision.
+//
+// If stewards signed it, the brokers tell the client when the delay ends. A local timer would start too late for a user
+// who runs the client only once a week. That user could then verify nothing until the timer ran out.
 type Announced struct {
 	*policy.Announced
 	Proof   statement.Proof
@@ -54,8 +54,8 @@ func (c *Client) firstSeen(revision statement.Hash) (statement.Time, error) {
 
 var errDelayed = errors.New("its delay has not ended yet")
 
-// followAnnounced returns the chain extended by a revision that has a delay, or errDelayed if the revision must still
-// wait.
+// followAnnounced handles a revision that takes effect only after a delay. It returns the client's chain with the
+// revision appended, or errDelayed if the revision must still wait.
 func (c *Client) followAnnounced(early *policy.Announced, proof statement.Proof, from origin) (policy.Chain, error) {
 	switch {
 	case len(early.Stewards) > 0 && from == fromFile:
@@ -71,9 +71,10 @@ func (c *Client) followAnnounced(early *policy.Announced, proof statement.Proof,
 	return c.chain.Adopt(proof)
 }
 
-// noteAnnounced stores a delayed revision in c.announced, and warns the user once if custodians signed it. It ignores a
-// revision that is not validly signed. brokersFrom is when the brokers say that the revision takes effect, or zero if
-// unknown.
+// noteAnnounced remembers in c.announced that a revision is waiting for its delay to end. If custodians signed the
+// revision, the user gets one warning. A revision without valid signatures is ignored.
+//
+// brokersFrom is the end of the delay according to the brokers, or zero if unknown.
 func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom statement.Time) error {
 	if proof == nil {
 		return nil

@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// ParseChainFile parses a signed policy file, which has one revision per line, starting with revision 1. Use
-// VerifyChain to verify the result. In a long history, revisions before the last may be packed, so read their payloads
-// from the verified chain.
+// ParseChainFile parses a signed policy file, which has one revision per line, starting with revision 1. Pass the
+// result to VerifyChain, and read the payloads from the chain that it returns. In a long history, the file may store
+// older revisions only as differences from earlier revisions.
 func ParseChainFile(data []byte) ([]statement.Proof, error) {
 	var proofs []statement.Proof
 	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {
@@ -43,8 +43,9 @@ func FormatChainFile(proofs []statement.Proof) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// VerifyChain verifies a policy chain from its first revision. It is for files that a trusted user handed out: a
-// revision that custodians signed instead of the stewards takes effect without its delay.
+// VerifyChain verifies a policy history, starting at its first revision. Use it only for a file that came from a
+// trusted user, because it enforces no delays. Even a revision that custodians signed instead of the stewards takes
+// effect at once.
 func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
 	return policy.Verify(proofs)
 }

@@ -22,9 +22,11 @@ type Config struct {
 	Signer ssh.Signer       // one of the user's keys, or the key of their SSO session
 	Keys   Keys             // if set, chooses the key for each message instead of Signer
 
-	// SessionFile returns the path of a file that only the user can read. If the user's key needs a touch or a
-	// passphrase for each signature, the client saves a session key there and signs reads with that. If SessionFile is
-	// nil, the user's key signs every read.
+	// SessionFile returns the path at which the client may save a temporary session key. That file must be private to
+	// the user.
+	//
+	// Read-only API calls are signed too. If the user's key needs a touch or a passphrase for each signature, the
+	// session key signs those calls instead. If SessionFile is nil, the user's key signs every call.
 	SessionFile func() (string, error)
 
 	Broker string // if set, the only host:port to dial; the broker must still prove a key from the policy

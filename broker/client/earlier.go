@@ -27,15 +27,15 @@ const (
 // Earlier lists a requester's most recent grants for the same role. Brokers could omit any of them.
 type Earlier struct {
 	Grants []EarlierGrant `json:"grants"` // the newest first
-	More   bool           `json:"more"`   // there may be further grants in the period
+	More   bool           `json:"more"`   // the requester may have other recent grants that are not listed here
 }
 
-// EarlierGrant is one of a requester's past grants. How it ended and its counts are reported by the brokers, and
-// unverified.
+// EarlierGrant is one of a requester's past grants. The client cannot verify how the grant ended, or the counts of
+// activity under it. Those values come from the brokers.
 type EarlierGrant struct {
 	summary.Outline `json:",embed"`
-	// Unverified, if set, says why this client cannot prove the grant from its signed messages. The whole outline is
-	// then unverified.
+	// Unverified explains why this client could not verify the grant's signed messages, and is empty if it could. If it
+	// is set, all fields of the embedded Outline are only the brokers' claims.
 	Unverified string          `json:"unverified,omitzero"`
 	Reports    []EarlierReport `json:"reports"`
 }
@@ -116,8 +116,8 @@ func withLastCommands(reports []EarlierReport) []EarlierReport {
 	return kept
 }
 
-// proveOutline verifies a grant proof. It then replaces the fields of o, the brokers' unverified summary of that grant,
-// with the verified values. The grant must have the same user and role as the request in the last argument.
+// proveOutline verifies the grant proof d, and copies the verified values into o, which is the brokers' summary of that
+// grant. It fails unless the grant's user and role are like.Person and like.Role.
 func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request) (none hostverify.Grant, err error) {
 	r, err := c.VerifyDossier(d)
 	switch {

@@ -31,11 +31,11 @@ func openEnrolment(proof statement.Proof) openedEnrolment {
 type openedEnrolments struct {
 	mu      sync.Mutex // guards the other fields; held while the open method runs
 	byHash  map[statement.Hash]openedEnrolment
-	longest int // the most proofs passed to one call of open; the cache is limited to three times that number
+	longest int // the size of the largest batch of proofs so far; the cache holds at most three times as many entries
 }
 
-// open calls openEnrolment for each proof in parallel. The result is sorted by the tokens' policy revisions, so that
-// verifying it reads each old revision only once.
+// open calls openEnrolment for each proof in parallel. It sorts the enrolments by the policy revision that their tokens
+// refer to. A caller who verifies them in that order has to read each old revision only once.
 func (e *openedEnrolments) open(proofs []statement.Proof) []*openedEnrolment {
 	e.mu.Lock()
 	defer e.mu.Unlock()

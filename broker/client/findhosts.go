@@ -52,7 +52,8 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	search := api.HostSearch{Filter: filter, Since: saved.Progress.Position.Index, Added: saved.Listed > 0}
 	needsAll := filter.SelectsAll() || (saved.KnewFleet && saved.Listed == 0) || c.hasNewUnpinnedKey(saved)
 	if needsAll {
-		// The full list is fetched below. This empty search only gets the current position in the audit log.
+		// Search for no hosts at all, just to learn the current position in the audit log. The full host list is
+		// fetched separately below.
 		search = api.HostSearch{Filter: api.HostsNamed()}
 	}
 
@@ -93,9 +94,10 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	return FoundHosts{matching(filter, verified), shown.Hosts, answer.Omitted, answer.Enrolled}, err
 }
 
-// mayHaveMissedChanges reports whether the client may have missed host changes before the audit log position that it
-// saved. That is possible if no position was saved, or if the brokers were restored from a backup. It is also possible
-// if a broker's key has left the policy, because that broker may have been compromised and have hidden changes.
+// mayHaveMissedChanges reports whether the saved hosts may be outdated even after the client has fetched all changes
+// since its last search. There are three such cases. The client may have no record of an earlier search. The brokers
+// may have been restored from a backup. Or a broker's key may have left the policy, so that broker may have been
+// compromised and have hidden changes.
 func (c *Client) mayHaveMissedChanges(saved hoststore.Progress, answer api.HostMatches) bool {
 	then, isKnown := c.chain.At(saved.Revision)
 	if !isKnown || saved.Position.Epoch != answer.Position.Epoch {
@@ -118,7 +120,9 @@ func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, misse
 
 	stale := hoststore.Rejected.All(store)
 	if len(stale) > api.SmallFleet && saved.Progress.Revision == doc.Revision {
-		clear(stale) // Do not retry the hosts that failed verification. There are too many to fetch again in every command.
+		// Do not retry the hosts that failed verification earlier. There are too many of them to fetch again in every
+		// command.
+		clear(stale)
 	}
 	for _, name := range answer.Changed {
 		if saved.Listed > 0 || hasSeen(store, string(name)) {
@@ -131,9 +135,9 @@ func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, misse
 		}
 	}
 
-	// Mark the saved pool hosts that this search by label should have returned, so that the missing ones are looked up
-	// by name. They have probably left their pool. But they cannot be forgotten yet, because the broker may have
-	// matched the labels under a different policy revision.
+	// Mark the saved pool hosts that match the labels as stale, so that any that the broker did not return are looked
+	// up by name. Such hosts have probably left their pool. The lookup is needed to be sure, because the broker may
+	// have matched the labels under a different policy revision.
 	if len(filter.Labels) > 0 && filter.Limit == 0 && filter.Names == nil {
 		matches := filter.Matcher()
 		for _, pool := range doc.Pools {

@@ -17,24 +17,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file decides whether to trust hosts whose enrolment token or removal was signed by an operator who has since
-// left. Stewards can list the hashes of that operator's genuine messages in the policy. These hashes are called pins
-// (policy.Pin), and pinned messages stay valid.
+// This file decides whether to trust host enrolment tokens and removals that a former operator signed.
 //
-// If there are no pins, the client accepts only the messages in the first full host list that it fetches after the
-// operator left. Honest brokers accept nothing more from that key, so any message that appears later is forged.
+// Stewards can confirm that operator's genuine messages by listing their hashes in the policy. These hashes are called
+// pins (policy.Pin), and a message with a pin stays valid.
 //
-// Even a host in that first list is restricted. It cannot replace a known host, or take a known host's name or address.
-// If the client already knew hosts, it must also be in one of their DNS domains.
+// If the stewards have not done so, the client fetches the full host list once after the operator has left, and accepts
+// only the messages in that list. Honest brokers accept nothing more from the operator's key, so any message that
+// appears later is forged.
+//
+// Even a new host from that list is restricted: the host cannot replace a known host, or take a known host's name or
+// address. If the client already knew some hosts, the new host must also share a DNS domain with one of them.
 
 // maxTokenAhead is how far in the future a host token may be dated, allowing for clock skew on both brokers and
 // clients.
 const maxTokenAhead = 5 * broker.MaxAhead
 
-// hasNewUnpinnedKey reports whether the full host list must be fetched again. That is the case if an operator has left
-// since the last fetch, and the stewards have not confirmed that operator's hosts in the policy (see policy.Pin).
+// hasNewUnpinnedKey reports whether an operator has left since the last fetch without the stewards confirming that
+// operator's hosts in the policy (see policy.Pin). If so, the client must fetch the full host list again.
 func (c *Client) hasNewUnpinnedKey(saved hoststore.State) bool {
-	listed := max(saved.Listed, saved.Progress.Revision) // the last search already checked all revisions up to saved.Progress.Revision
+	// Look only at the policy changes since the last full list or search, because earlier changes were checked then.
+	listed := max(saved.Listed, saved.Progress.Revision)
 	if len(c.chain.Spans(listed, policy.TopicAdmins, policy.TopicPins)) < 2 {
 		return false
 	}
@@ -48,7 +51,8 @@ func (c *Client) hasNewUnpinnedKey(saved hoststore.State) bool {
 	})
 }
 
-// signedByOperator is an enrolment or a removal, with the operator's signature and the revision that they signed under.
+// signedByOperator is a host enrolment or removal that an operator authorised. It also holds the operator's signature,
+// and the policy revision that the operator's message refers to.
 type signedByOperator struct {
 	proof    statement.Proof
 	signer   statement.Signer
@@ -100,7 +104,8 @@ func (c *Client) stillCounts(h Host) bool {
 	return backing == policy.Backed || (backing == policy.Unpinned && h.Token.Created <= c.Clock().Add(maxTokenAhead))
 }
 
-// checkNewHost checks the date and the signer of the token of a host that this client has not seen before.
+// checkNewHost decides whether to accept a host that this client has not seen before. The host's enrolment token must
+// not be dated in the future, and must come from a signer whom the client trusts.
 func (m *hostMerge) checkNewHost(h Host, limits unpinnedLimits) error {
 	if h.Token.Created > m.client.Clock().Add(maxTokenAhead) {
 		return fmt.Errorf("its token is dated %s, in the future; check this machine's clock, and tell an operator",
@@ -126,11 +131,11 @@ func (m *hostMerge) checkNewHost(h Host, limits unpinnedLimits) error {
 	return nil
 }
 
-// unpinnedLimits restricts the names and addresses of a new host whose token was signed by a former operator, and which
-// the stewards have not confirmed (see policy.Pin).
+// unpinnedLimits restricts the names and addresses that a new, less trusted host may use. A host is less trusted if a
+// former operator signed its token, and the stewards have not confirmed the host in the policy (see policy.Pin).
 type unpinnedLimits struct {
-	// Names and addresses that other hosts use. A false value means that the name is in use only together with a port,
-	// as in "[name]:2222".
+	// The keys are the names and addresses that other hosts use. The value is false for a name that is used only with a
+	// port. For example, a host at "[db1]:2222" adds "[db1]:2222" as true and "db1" as false.
 	names map[string]bool
 	// The DNS domains that the new host may be in. If the client knew no hosts, the map is nil and any domain is
 	// allowed.
@@ -161,11 +166,11 @@ func domainOf(name string) string {
 	return domain
 }
 
-// Pins takes the keys of former operators, and returns the hashes ("pins") of the host enrolments and removals that
-// each key has signed, according to the brokers. Stewards put the pins in the policy to keep those messages valid.
+// Pins asks the brokers for the host enrolments and removals that the given keys of former operators have signed. It
+// returns the hashes of those messages, called pins. Stewards list the pins in the policy to keep the messages valid.
 //
-// It fails if this client distrusts one of the messages, because neither choice is safe. With a pin, every client
-// would trust that message. Without one, every client would drop it.
+// Pins fails if this client distrusts one of the messages, because there is no safe result. Including the message's
+// hash would make every client trust the message, and omitting the hash would make every client discard the message.
 func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
 	found, err := c.FindHosts(ctx, api.HostFilter{})
 	if err != nil {

@@ -26,9 +26,9 @@ type keyClaims struct {
 	enrolled map[statement.HostName]statement.Time
 }
 
-// ignoreCopiedKeys handles hosts that claim another host's SSH host key. If a host that an operator enrolled reports
-// the key of a pool host, it keeps its previous keys. If a pool host may have copied a key, it is removed from the
-// known hosts.
+// ignoreCopiedKeys handles hosts that claim another host's SSH host key. A pool host that may have copied a key is
+// deleted from m.known. A non-pool host that reports a pool host's key stays, but that report is ignored, so the host
+// keeps its previous keys.
 func (m *hostMerge) ignoreCopiedKeys() {
 	known := m.known
 	claims := keyClaims{known, m.before, map[statement.Key][]statement.HostName{}, map[statement.HostName]statement.Time{}}
@@ -66,7 +66,8 @@ func (m *hostMerge) ignoreCopiedKeys() {
 	}
 }
 
-// victimOf returns a pool host that claimed one of h's keys before h did, or "" if there is none.
+// victimOf returns the name of a pool host whose SSH host key h appears to have copied, because the pool host claimed
+// the key first. It returns "" if there is no such host.
 func (k keyClaims) victimOf(h Host) statement.HostName {
 	for _, key := range h.Keys {
 		for _, name := range k.byKey[key] {
@@ -89,7 +90,8 @@ func (k keyClaims) withoutReport(h Host) Host {
 	return h
 }
 
-// rivalOf returns a host that ssh might reach instead of the pool host h, or "" if there is none.
+// rivalOf returns the name of a host whose SSH host key the pool host h may have copied, or "" if there is none. With a
+// copied key, ssh could connect to that other host and mistake it for h.
 func (k keyClaims) rivalOf(h Host) statement.HostName {
 	for _, key := range h.Keys {
 		for _, name := range k.byKey[key] {
@@ -103,8 +105,10 @@ func (k keyClaims) rivalOf(h Host) statement.HostName {
 	return ""
 }
 
-// wasFirst reports whether the pool host h claimed a key before the other host did. When it compares times, the key
-// must be in h's enrolment. The date of a later report from h proves nothing, because brokers accept backdated reports.
+// wasFirst reports whether the pool host h claimed an SSH host key before the other host did.
+//
+// If the answer depends on timestamps, h can win only with a key from its enrolment. Brokers accept backdated reports,
+// so h could have lied about the date of a key that it reported later.
 func (k keyClaims) wasFirst(h, other Host, key statement.Key) bool {
 	isReported := !slices.Contains(other.Enrolment.HostKeys, key)
 	if other.Token.Pool == "" && (!isReported || shareAddress(h, other)) {

@@ -12,7 +12,8 @@ import (
 // Host is an enrolled host, as described by an operator's token and the host's own signed enrolment. No field relies on
 // trusting a broker.
 type Host struct {
-	Token     statement.HostToken // the host's token, with addresses and labels updated to the current policy
+	// The host's enrolment token, but with the addresses and labels that the current policy gives the host.
+	Token     statement.HostToken
 	Enrolment statement.Enrolment // what the host signed
 	Keys      []statement.Key     // the SSH host keys, from the enrolment or the host's newest report
 
@@ -24,7 +25,8 @@ type Host struct {
 	removal     *statement.Proof // an operator's signed removal of this machine; nil while it is enrolled
 }
 
-// verify verifies an enrolment. isKnown says that this client has verified the same token before.
+// verify checks that an enrolment was authorised, and returns its Host. Pass true for isKnown if this client has
+// verified the same enrolment token before; see hostverify.Claim.Verify.
 func (o openedEnrolment) verify(trust hostverify.Trust, isKnown bool) (Host, error) {
 	if o.err != nil {
 		return Host{}, o.err
@@ -60,8 +62,8 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 		return statement.Report{}, hostverify.ErrOtherKind
 	}
 
-	// Keep the host from reporting a time in the future. report.Created is a safe upper bound, because brokers refuse a
-	// message whose creation time is in the future.
+	// A host could put a future time in report.At. It cannot do so in report.Created, because brokers check that field.
+	// So use report.Created as an upper bound.
 	report.At = min(report.At, report.Created)
 	return report, nil
 }

@@ -33,14 +33,14 @@ const (
 	// maxFetches limits how often one URL is fetched within fetchPause. A token with an unknown key triggers a fetch,
 	// and brokers could send any number of such tokens.
 	maxFetches   = 4
-	maxKeyFiles  = 256             // above this many files, keys are saved only for the user's own grants
+	maxKeyFiles  = 256             // once keysDir has this many files, no keys are saved for other users' grants
 	refreshLimit = 2 * time.Second // timeout for a refresh while the cached keys still work
 )
 
 // savedKeys is the content of a file in keysDir.
 type savedKeys struct {
 	Sets    []policy.KeySet `json:"sets"`
-	Fetched statement.Time  `json:"fetched,omitzero"` // when the keys were fetched; zero in a grant's file
+	Fetched statement.Time  `json:"fetched,omitzero"` // when the keys were fetched; zero if the file holds the keys for a single grant
 	Failed  statement.Time  `json:"failed,omitzero"`  // when a later fetch last failed
 	Until   statement.Time  `json:"until"`            // when the keys stop being trusted
 }
@@ -53,8 +53,8 @@ type keySource struct {
 	err     error // the result of the last fetch
 }
 
-// Chain returns every policy revision that was verified, up to the one in force, with the keys that the client has
-// fetched from providers within the last day.
+// Chain returns the verified policy history, up to the current revision. The result also holds the identity providers'
+// signing keys that the client has fetched within the last day.
 func (c *Client) Chain() policy.Chain { return c.chain.WithKeys(c.believedKeys()) }
 
 func (c *Client) believedKeys() []policy.KeySet {
@@ -150,7 +150,8 @@ func (c *Client) fetch(ctx context.Context, entry policy.Issuer, source *keySour
 	return true
 }
 
-// explainNoKey says why the client lacks the key of a token. It returns any other error as it is.
+// explainNoKey replaces idtoken.ErrNoKey with an error that explains why the client lacks the provider key that signed
+// an SSO token. Other errors are returned unchanged.
 func (c *Client) explainNoKey(name statement.IssuerName, err error) error {
 	entry := c.chain.Current().Issuers[name]
 	if !errors.Is(err, idtoken.ErrNoKey) {
@@ -197,8 +198,9 @@ func (c *Client) keysOfGrant(d broker.Dossier) []policy.KeySet {
 	return nil
 }
 
-// fetchForDossier fetches what is needed to verify a grant proof: policy revisions published since this program
-// started, and the provider keys for each token, unless they are already saved for this grant.
+// fetchForDossier fetches what the client needs in order to verify a grant proof. If the proof refers to a newer policy
+// revision, it updates the policy. It then fetches the identity provider's keys for each SSO token in the proof, unless
+// those keys are already saved for this grant.
 func (c *Client) fetchForDossier(ctx context.Context, d broker.Dossier) {
 	namesNewerRevision := func(p statement.Proof) bool {
 		var head statement.Head

@@ -22,13 +22,15 @@ func (c *Client) openHosts() *hoststore.Store {
 	return hoststore.Open(c.config.Dir, c.unsavedHosts.Load())
 }
 
-// saveMovedHosts saves the addresses that the policy has changed, so that ssh recognises them.
+// saveMovedHosts updates the saved hosts if the policy has changed their addresses, so that ssh recognises the hosts at
+// their new addresses.
 func (c *Client) saveMovedHosts() {
 	store := c.openHosts()
 	state := store.State()
 	store.Close()
 	if !state.ChangedAt.IsZero() && len(movedHosts(state, c.chain.Current())) > 0 {
-		// Errors are ignored, because the next read of the store reports any damage.
+		// Merging an empty list of hosts applies the new addresses. Errors can be ignored: if the store is corrupt, the
+		// next read reports that.
 		_, _ = c.verifyHosts(context.Background(), hostAnswer{})
 	}
 }
@@ -85,9 +87,9 @@ func HostsSeenAt(dir string) time.Time {
 	return store.State().ChangedAt
 }
 
-// loadHosts returns the saved hosts that the current policy still accepts. Each host's token was checked against its
-// own policy revision before the host was saved, so that check is skipped here. It is repeated only for hosts that an
-// older release saved.
+// loadHosts returns the saved hosts that the current policy still accepts. It does not check again that the signer of a
+// host's token was an operator at the time, because that was checked before the host was saved. Hosts that an older
+// release saved are the exception, and get the full check.
 func (c *Client) loadHosts(saved savedHosts) hostsByName {
 	records := slices.Collect(maps.Values(saved))
 	var proofs []statement.Proof

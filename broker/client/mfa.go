@@ -34,8 +34,9 @@ func (c *Client) withoutFactor(role statement.RoleName, need SignInNeed) error {
 	return err
 }
 
-// canMeetDemands reports whether a user in the policy can meet a role's SSO requirements: either the role has none, or
-// the user has a subject at a suitable identity provider.
+// canMeetDemands reports whether a user who is listed in the policy could meet a role's SSO requirements. A role may
+// require a login at a certain identity provider, or MFA at a provider. The policy must then list an account (subject)
+// for the user at such a provider.
 func canMeetDemands(doc *policy.Document, person statement.Person, role policy.Role, factor policy.FactorKind) bool {
 	asFactor := factor == policy.SignInFactor
 	for issuer, subject := range doc.People[person].Subjects {

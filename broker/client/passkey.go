@@ -21,13 +21,14 @@ import (
 type Draft struct {
 	Kind    statement.Kind
 	Payload []byte
-	Seed    []byte // the secret seed of the key that signs reads; set only by DraftSession
+	Seed    []byte // the secret Ed25519 seed of the session key, which signs read-only API calls; set only by DraftSession
 }
 
 // Challenge returns the challenge for navigator.credentials.get.
 func (d Draft) Challenge() []byte { return statement.Challenge(d.Kind, d.Payload) }
 
-// passkeySession lets the client read on behalf of a user who authorised a session key with their passkey.
+// passkeySession holds a temporary key that signs read-only API calls for a user. The user has authorised that key with
+// their passkey.
 type passkeySession struct {
 	proof statement.Proof
 	key   statement.Key
@@ -53,7 +54,8 @@ func (c *Client) For(person statement.Person) *Client {
 	return other
 }
 
-// DraftSession drafts the message that lets this client read as the user for the given time.
+// DraftSession creates a temporary session key, and returns a message for the user to sign with their passkey. The
+// message authorises the key to make read-only API calls as the user, for the given lifetime.
 func (c *Client) DraftSession(life statement.Seconds) (Draft, error) {
 	head, err := c.Head(statement.KindSession, life)
 	if err != nil {
@@ -83,7 +85,7 @@ func (c *Client) DraftDecision(r Request, decision statement.Decision) (Draft, e
 	return c.draft(decision)
 }
 
-// DraftEnd drafts what End would sign.
+// DraftEnd is the passkey version of End. It returns the unsigned message that withdraws a request or ends a grant.
 func (c *Client) DraftEnd(end statement.End) (Draft, error) {
 	var err error
 	if end.Head, err = c.Head(statement.KindEnd, FilingLife); err != nil {
@@ -97,8 +99,9 @@ func (c *Client) draft(body statement.Body) (Draft, error) {
 	return Draft{Kind: body.Header().Kind, Payload: payload}, err
 }
 
-// StartSession verifies the passkey's signature on a draft from DraftSession. The client then uses that session to read
-// the user's inbox, requests and grants, and hosts. The same draft and tap can be reused until the session expires.
+// StartSession takes a draft from DraftSession and the passkey's signature on it (tap), and verifies the signature. The
+// client can then read hosts, and the user's inbox, requests and grants. The same arguments can be used again until the
+// session expires.
 func (c *Client) StartSession(d Draft, tap Tap) error {
 	proof, opened, err := c.signed(d, tap)
 	if err != nil {
@@ -138,7 +141,8 @@ func (c *Client) File(ctx context.Context, d Draft, tap Tap) (api.Answer, error)
 	return c.file(ctx, proof)
 }
 
-// signed combines a draft and its tap into a signed message, and verifies it as brokers and hosts will.
+// signed attaches the passkey's signature (tap) to a draft, and verifies the resulting message in the same way as
+// brokers and hosts will.
 func (c *Client) signed(d Draft, tap Tap) (statement.Proof, statement.Opened, error) {
 	proof, _, err := tap.proof(d, c.Person(), c.chain.Current())
 	if err != nil {

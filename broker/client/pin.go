@@ -17,9 +17,11 @@ const joinHint = "pim-ssh login CHAINFILE, with the signed policy file; or run t
 // ErrNotJoined says that Config.Dir holds no deployment.
 var ErrNotJoined = broker.Refusef(broker.Invalid, joinHint, "this account has not joined a deployment")
 
-// Join returns a client for the deployment in a signed policy file from a steward. It does not use the network. If
-// Config.Dir already holds a deployment, the file must be for the same one, and the client never goes back to an older
-// revision. On a first join, nothing is saved until Pin is called.
+// Join takes a signed policy file that a steward handed out, and returns a client for that deployment. It does not use
+// the network. On a first join, nothing is saved until the caller calls Client.Pin.
+//
+// If Config.Dir already holds a policy, the file must belong to the same deployment. An outdated file never takes the
+// client back to an older revision.
 func Join(config Config, file []byte) (*Client, error) {
 	proofs, err := ParseChainFile(file)
 	if err != nil {
@@ -55,7 +57,7 @@ type origin int
 
 const (
 	fromBrokers origin = iota // the brokers use the revision; this client adopts it once its delay is over
-	fromFile                  // the user is publishing the revision from a file, so its delay has yet to run
+	fromFile                  // the user is just now publishing the revision from a file, so any delay is not over yet
 	fromPerson                // a trusted user supplied the revision and says that it is in effect, so any delay is skipped
 )
 
@@ -87,15 +89,17 @@ func (c *Client) followBrokers(ctx context.Context) error {
 			return err
 		}
 		if len(shown.Policies) < 2 && shown.Announced == nil {
-			c.announced = nil // the brokers no longer announce a revision, as after a restore
+			c.announced = nil // no revision is waiting at the brokers any more, perhaps because they were restored
 		}
 		return c.noteAnnounced(shown.Announced, false, shown.AnnouncedFrom)
 	}
 }
 
-// NewerChain returns the client's chain extended by the brokers' newer revisions. It neither adopts nor saves them, so
-// it may be called before Pin. It fails at a revision that custodians signed, which is accepted only from a file or
-// after its delay.
+// NewerChain fetches the brokers' newer policy revisions, and returns a copy of the client's chain with them appended.
+// It changes and saves nothing, so it may be called between Join and Pin.
+//
+// It fails if custodians signed one of the revisions instead of the stewards. The client accepts such a revision only
+// from a file, or after waiting for its delay.
 func (c *Client) NewerChain(ctx context.Context) (policy.Chain, error) {
 	brokers, err := c.brokers()
 	if err != nil {
@@ -126,9 +130,11 @@ func (c *Client) follow(proofs []statement.Proof, from origin) error {
 	return c.pinMoved(before)
 }
 
-// advance extends the client's chain with signed revisions, skipping those that it already has. A fork is saved as
-// evidence: see fork.go. A revision that custodians signed instead of the stewards waits until its delay is over, and
-// so do all later ones. Any other revision that does not continue the chain is refused.
+// advance appends signed revisions to the client's chain, skipping those that the chain already has. It stops without
+// an error at a revision whose delay is still running, such as one that custodians signed instead of the stewards.
+//
+// If the stewards signed two different revisions with the same number, both are saved as evidence (see fork.go). Any
+// other revision that does not fit the chain is refused.
 func (c *Client) advance(proofs []statement.Proof, from origin) error {
 	for _, proof := range proofs {
 		var next policy.Chain
@@ -162,7 +168,7 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 	return nil
 }
 
-// refusal explains why the client cannot adopt a revision.
+// refusal turns an error from verifying a policy revision into an error with an explanation and a hint for the user.
 func (c *Client) refusal(proof statement.Proof, err error) error {
 	if policy.VersionOf(proof.Payload) > policy.Version {
 		return broker.Refusef(broker.Denied, "upgrade pim-ssh", "this pim-ssh is too old to read the newest policy revision")
@@ -172,12 +178,12 @@ func (c *Client) refusal(proof statement.Proof, err error) error {
 		return foreignPolicy(err)
 	}
 
-	// The client's newest revision and the received revision have the same number, and both are validly signed. This
-	// happens if the user joined with a revision that had not taken effect yet. It also happens if they joined with a
-	// stewards' revision after a rival revision from the custodians had taken effect.
+	// The received revision has the same number as the client's newest revision, and both are validly signed. This
+	// happens if the user joined with a revision that the brokers never adopted. Either that revision was still waiting
+	// for its delay, or it came from the stewards after a rival revision from the custodians had taken effect.
 	//
-	// Let the user choose instead of switching automatically. Custodians sign when the stewards have lost their keys,
-	// and a thief may now have those keys.
+	// Let the user choose instead of switching automatically, because even the stewards' signatures are in doubt.
+	// Custodians sign when the stewards have lost their keys, and a thief may now have those keys.
 	who := "the stewards and the custodians each signed a revision"
 	if c.chain.Until(newest-1).Current().Stewards.Delay != 0 {
 		who = "a waiting revision was stopped or replaced, so there are two versions of revision"

@@ -46,7 +46,9 @@ func (h Host) SignedBy() string {
 // renewHint says how to fix a genuine host that is mistaken for one that was removed or left its pool.
 const renewHint = "; if it is genuine, ask an operator to renew its token (on the host: pim-hostd enrol --pool --renew)"
 
-// notePoolsListed advances State.PoolsListed after a full host list was merged, unless one of its hosts was ignored.
+// notePoolsListed runs after a full host list was merged. It stores the time of the newest pool enrolment in
+// State.PoolsListed, so that unknown pool hosts that enrolled earlier are refused from now on. It does nothing if any
+// host in the list was rejected.
 func (m *hostMerge) notePoolsListed(verified hostsByName) {
 	if len(verified) != len(m.opened) {
 		return
@@ -104,9 +106,10 @@ func (m *hostMerge) forgetDropped() {
 		}
 		delete(m.known, name)
 		if !m.shown.isWhole {
-			// Remember that the host has left, so that enrolments up to this time are refused. Keep the time a few
-			// minutes in the past. A very recent host may not have left at all: it may have enrolled after the broker
-			// sent this answer, and have been saved by another command.
+			// Save the host's enrolment time, so that this enrolment and older ones are refused from now on.
+			//
+			// Never refuse an enrolment from the last few minutes, though, because such a host may not have left. It
+			// may have enrolled after the broker sent this answer, and a concurrent command may have saved it.
 			hoststore.LeftPool.Put(m.store, name, min(host.Enrolment.Created, m.client.Clock().Add(-maxTokenAhead)))
 		}
 	}

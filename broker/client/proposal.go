@@ -15,8 +15,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Proposal is the next policy revision while it waits at the brokers for signatures. It continues the client's own
-// chain, and at least one steward has signed it. The times, and which signer proposed it, are unverified.
+// Proposal is a proposed policy revision that the brokers hold until it has enough signatures. The client has verified
+// that it follows the client's newest revision, and that at least one steward has signed it. The timestamps and the
+// proposer's name come from the brokers, and are unverified.
 type Proposal struct {
 	api.ProposalView
 	Next   *policy.Document // the policy parsed from Proof
@@ -44,7 +45,7 @@ func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 	known := c.chain.Ref()
 	p, err := c.verifyProposal(*shown.Waiting)
 	if errors.Is(err, policy.ErrGap) && c.Update(ctx) == nil && c.chain.Ref() != known {
-		return c.Proposal(ctx) // a revision was published while this program was running
+		return c.Proposal(ctx) // the client's policy was out of date, so try again with the updated policy
 	}
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "pim-ssh policy log; if that shows nothing new, tell the other stewards and an operator",
@@ -119,7 +120,7 @@ func (c *Client) Decline(ctx context.Context, p *Proposal, reason string) error 
 // signedFile, in Config.Dir, lists the newest policy revisions that this account signed.
 const signedFile = "signed"
 
-// maxSigned is how many revisions signedFile lists.
+// maxSigned is how many of the user's most recently signed policy revisions are remembered in signedFile.
 const maxSigned = 64
 
 // SignedRevisions returns the policy revisions that this account has signed (see NoteSigned), oldest first. It is used

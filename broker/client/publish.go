@@ -50,14 +50,14 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	}
 
 	err = c.follow(proofs, fromFile)
-	// Report that the revision is waiting at the brokers, even if this client already uses it because the user joined
-	// with it.
+	// If the revision is waiting for its delay at the brokers, Client.Announced must say so. That holds even if this
+	// client already uses the revision, because it was in the policy file with which the user joined.
 	c.announced = cmp.Or(c.announced, waiting)
 	return chain.Ref(), filed, err
 }
 
-// publish submits the revision that follows the given chain. The result is non-nil if the revision must wait for its
-// delay at the brokers.
+// publish submits a signed revision to the brokers. The argument "before" is the policy history up to the previous
+// revision. If the brokers make the revision wait for a delay, the result describes that wait. Otherwise it is nil.
 func (c *Client) publish(ctx context.Context, before policy.Chain, proof statement.Proof) (*Announced, error) {
 	brokers, err := c.brokers()
 	if err != nil {
@@ -109,8 +109,8 @@ func (c *Client) publishedPart(ctx context.Context, chain policy.Chain) (uint64,
 	return 1, nil
 }
 
-// CheckNotTaken returns an error if the number of the next revision is already taken: the brokers have published a
-// revision after the given chain, and its hash differs from the given hash.
+// CheckNotTaken returns an error if someone else has already published the next revision. If the given chain ends at
+// revision 7, for example, it fails if the brokers have a revision 8 whose hash is not the given hash.
 //
 // Call it before signing a revision, because the client's own chain can be behind the brokers'. That happens while a
 // revision's delay is still running on this client, or if the client cannot read the revision.

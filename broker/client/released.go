@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Programs written against 0.2.0 call these functions as methods of policy.Document, so register them with package
-// policy.
+// In release 0.2.0, these functions were methods of policy.Document. Those methods remain for compatibility, and call
+// the functions that are registered here.
 func init() {
 	policy.Released.Warnings = lint.Risks
 	policy.Released.Alert = alert.Setting

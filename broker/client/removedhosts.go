@@ -12,16 +12,16 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// The client saves the host removals that it has verified. It cannot rely on the brokers for them: brokers forget a
-// removal after a month, while a removed pool host can keep signing new enrolments indefinitely.
+// The client saves the host removals that it has verified. It cannot just ask the brokers, because they forget a
+// removal after a month, whereas a removed pool host can keep signing new enrolments indefinitely.
 //
-// There can be any number of removed pool hosts, so the client deletes ("prunes") their oldest removals. To keep those
-// machines out, it then refuses any unknown pool host whose token is not newer than the last pruned removal. This works
-// because a machine always got its token before it was removed.
+// Pools can produce any number of removals, so the client deletes ("prunes") the oldest removals of pool hosts. It
+// remembers only the time of the newest deleted removal, and refuses any unknown pool host whose token was issued up to
+// that time. That keeps the forgotten machines out, because each of them got its token before it was removed.
 
-// The removal of a pool host is deleted from the store only if both of these limits, on count and on age, are exceeded.
-// Deleting has a cost: the client then refuses all tokens from before that removal, even that of a genuine host which
-// returns to its pool.
+// The store keeps the newest keptPoolRemovals removals of pool hosts, and also any removal that is younger than
+// poolRemovalKept. Deleting a removal has a cost: the client then refuses all older tokens, even the token of a genuine
+// host that returns to its pool.
 const (
 	keptPoolRemovals = 2000
 	poolRemovalKept  = 30 * statement.Day
@@ -51,7 +51,8 @@ func (m *hostMerge) addRemoval(proof statement.Proof) {
 	}
 }
 
-// applyRemoval saves a verified removal. If the machine is known, it also saves how custodians can reach it.
+// applyRemoval saves a host's verified removal. If the client knows the machine, the machine's addresses and SSH host
+// keys are saved too, because custodians may still need break-glass access to it.
 func (m *hostMerge) applyRemoval(proof *statement.Proof) {
 	r := removalIn(*proof)
 	m.hasNewRemoval = true
@@ -110,8 +111,8 @@ func issuedAt(doc *policy.Document, host hostverify.Host) statement.Time {
 	return token.Created
 }
 
-// mayHavePruned reports whether a pool host may have been removed although the client has no saved removal for it. That
-// is possible if the host's token is older than a removal that pruneRemovals has deleted.
+// mayHavePruned reports whether the client may have forgotten that a pool host was removed. pruneRemovals deletes old
+// removals, and any deleted removal that is newer than the host's token could have been for this host.
 func mayHavePruned(state hoststore.State, doc *policy.Document, host hostverify.Host) bool {
 	_, isPooled := doc.PoolOf(string(host.Name()))
 	return state.PrunedUntil != 0 && (isPooled || host.Token().Body().Pool != "") &&

@@ -17,26 +17,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Request is a signed request that was verified against this client's policy history. The embedded fields are exactly
-// as the requester signed them, with one exception. If brokers will expire a scheduled request at the end of its
-// window, Expires is set to that time.
+// Request is a signed request that was verified against this client's policy history.
+//
+// The embedded fields are exactly as the requester signed them, except that Expires may be earlier. For example, if
+// brokers will expire a request for 10:00 to 11:00 as soon as that period is over, Expires is 11:00.
 type Request struct {
 	statement.Request
 	Dossier   broker.Dossier   // the signed messages
 	Hash      statement.Hash   // the hash of the request's payload, by which decisions refer to it
-	Signer    statement.Signer // the key that signed the request
+	Signer    statement.Signer // the key that signed the request, and the signature's security key flags
 	SignedIn  *policy.SignIn   // the claims of the request's verified SSO token, or nil
 	Decisions []Decision       // the oldest first
 	Needs     []broker.Need    // approvals that are missing
 	Grant     *broker.Grant    // nil unless the request was granted
 	Invalid   error            // why the request cannot become a grant, apart from missing approvals
-	// Under is the policy that applies to this request, including the requester's SSO login. It is the current revision
-	// or, for an ended grant, a revision that allowed the grant.
+	// Under is the policy under which this request was evaluated, with the requester's SSO groups applied. Normally it
+	// is the current revision. If the grant has ended, it may be an earlier revision that still allowed the grant.
 	Under        *policy.Document
 	AwaitsBroker bool // the signed messages suffice for a grant, but the broker requires more
 
-	// View and GrantView are reported by the brokers and cannot be verified, so nothing that is signed depends on them.
-	// GrantView is set only if Grant or Wait returned the request.
+	// View and GrantView hold extra information from the brokers, which cannot be verified. The client never bases a
+	// signed message on them. GrantView is set only by Client.Grant and Client.Wait.
 	View      api.RequestView
 	GrantView api.GrantView
 
@@ -49,7 +50,7 @@ type Request struct {
 type Decision struct {
 	statement.Decision
 	Signer statement.Signer
-	Counts bool // the policy in Request.Under allowed the user to decide this request at that time
+	Counts bool // the author was allowed to make this decision, according to the policy in Request.Under
 
 	SignedIn *policy.SignIn // the claims of the decision's verified SSO token, or nil
 	// Unverified says why this client cannot verify the decision's token. If it is set, anybody could have forged the
@@ -97,7 +98,9 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 	}
 
 	r.Under = under.Current().As(r.SignedIn)
-	for i, d := range r.Decisions { // a denial stays valid after the key that signed it is replaced
+	// A denial also counts if it was valid under the revision that it refers to. It therefore stays valid after its
+	// author replaces their key.
+	for i, d := range r.Decisions {
 		r.Decisions[i].Counts = r.decidesUnder(under, d) ||
 			(d.Verdict == statement.Deny && r.decidesUnder(chain.Until(d.Policy.Revision), d))
 	}
@@ -115,8 +118,9 @@ func (c *Client) VerifyDossierContext(ctx context.Context, d broker.Dossier) (Re
 	return c.VerifyDossier(d)
 }
 
-// decidesUnder reports whether a decision counts under the chain's newest revision. It verifies the token again,
-// because d.SignedIn may have been derived under an older revision.
+// decidesUnder reports whether the chain's newest revision allows the author of d to approve or deny the request. If d
+// has an SSO token, the token is verified again, because the claims in d.SignedIn may have been evaluated under an
+// older revision.
 func (r Request) decidesUnder(chain policy.Chain, d Decision) bool {
 	signIn := d.SignedIn
 	err := d.Unverified
@@ -172,11 +176,12 @@ func (r Request) FirstSignInToEnd() *policy.SignIn {
 	return first
 }
 
-// prove computes r.Grant from the signed messages, as a host would, and returns the policy that it used. That is
-// normally the current policy. But a grant that is over may be valid only under an earlier revision, which is then used
-// instead.
+// prove computes r.Grant from the signed messages, as a host would. It returns the policy history up to the revision
+// that it used, which is normally the current revision. If the grant has ended and the current revision no longer
+// allows it, an earlier revision is used.
 //
-// Dossier.Ended is left out of the check and copied to the grant unverified, because it can only take access away.
+// The brokers' claim that the grant ended early (Dossier.Ended) is copied to the grant without verification. That is
+// safe, because the claim can only take access away.
 func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 	open := r.Dossier
 	open.Ended = nil
@@ -205,9 +210,11 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 
 var errNewerRevision = errors.New("which is newer than the one known here")
 
-// openStatement verifies a signed message of type B. The message must be for this deployment, refer to a revision in
-// the chain, and be signed with a key that belongs to its user now or did under that revision. If the error is
-// idtoken.ErrNoKey, it also returns the unverified body.
+// openStatement verifies and decodes a signed message of type B. The message must be for this deployment, and must
+// refer to a revision in the chain. The signing key must belong to the message's author, either now or under that
+// revision.
+//
+// If the identity provider's key is missing (idtoken.ErrNoKey), the unverified body is returned along with the error.
 func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) (B, author, error) {
 	var none B
 	opened, err := statement.Open(proof)
@@ -261,7 +268,9 @@ func authorBySignIn(chain policy.Chain, opened statement.Opened) (author, error)
 		}
 		by.signIn = then
 	}
-	if by.signIn.Listed { // software can fake touch flags, so trust them only for keys in the policy
+	// Any software can set the signature flags that say "a security key was touched". Keep those flags only if the
+	// policy lists the key.
+	if by.signIn.Listed {
 		by.signer = opened.Signers[0]
 	}
 	return by, nil
@@ -287,7 +296,7 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 	}
 
 	if r.Grant != nil && r.State(c.Clock()) == api.Withdrawn && c.hadHook(r) {
-		r.Grant = nil // the request had the role's own approvals, but not those that the hook demanded
+		r.Grant = nil // the request was withdrawn while it waited for the extra approvals that a hook demanded
 	}
 	if r.Grant != nil && (r.Grant.Ended == nil || r.missedWindow()) && (view.State == api.Pending || view.State == api.Expired) {
 		r.AwaitsBroker = true
@@ -309,7 +318,8 @@ func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 	if errors.Is(err, idtoken.ErrNoKey) {
 		return r, cannotVerify(string(d.Stem().Request()), err)
 	}
-	if errors.Is(err, errNewerRevision) { // report this as Unavailable, so that Wait retries
+	// The client's policy is out of date. Return an error of kind Unavailable, which makes Client.Wait try again.
+	if errors.Is(err, errNewerRevision) {
 		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Unavailable,
 			"try again; if that does not help, tell an operator", "%s cannot be verified yet: %v", id, err)))
 	}

@@ -18,15 +18,16 @@ import (
 // then fetch the later revisions from the brokers.
 const chainFile = "chain"
 
-// Each of the verifiedFiles holds the whole verified history, with the size and time of chainFile. There are two files,
-// so that damage to one never takes the client back to an older revision.
+// verifiedFiles names two identical files that hold the whole verified policy history. The second file is a spare, so
+// that one corrupt file never takes the client back to an older revision. Each file starts with the size and
+// modification time of chainFile, to detect changes to that file.
 var verifiedFiles = []string{"chain.verified", "chain.verified.copy"}
 
-// outdatedFile exists if chainFile lacks the newest revisions. The client must then not fall back to chainFile if the
-// verifiedFiles are lost.
+// outdatedFile is a marker file. Its existence means that only the verifiedFiles have the newest revisions. If those
+// files are lost, the client must then not fall back to the older history in chainFile.
 //
-// The marker is written after the verifiedFiles and read before them. Otherwise a reader could find only the marker,
-// during a save or after a failed one, and conclude that the verifiedFiles were lost.
+// The marker is written after the verifiedFiles, and read before them. In any other order, a reader could find the
+// marker without those files, during a save or after a failed save. It would wrongly conclude that they were lost.
 const outdatedFile = "chain.outdated"
 
 // chainStamp returns a line with the size and modification time of chainFile, to detect changes to it.
@@ -41,7 +42,7 @@ func chainStamp(dir string) ([]byte, error) {
 	return fmt.Appendln(nil, info.Size(), info.ModTime().UnixNano()), nil
 }
 
-// saved is the policy history in a directory.
+// saved is the result of readSaved: the policy history from the client's directory, and the condition of its files.
 type saved struct {
 	chain       policy.Chain
 	needsRepair bool
@@ -56,8 +57,8 @@ func readSaved(dir string) (saved, error) {
 	}
 
 	outdated, errOutdated := os.ReadFile(filepath.Join(dir, outdatedFile))
-	// Only a non-empty outdatedFile proves that the verifiedFiles were saved. Release 0.5.0 wrote an empty one even if
-	// saving had failed.
+	// If the marker file has content, the verifiedFiles must have been saved at some point. An empty marker proves
+	// nothing, because release 0.5.0 wrote it even if saving those files had failed.
 	wasSaved := len(outdated) > 0
 	var verified policy.Chain
 	for i, name := range verifiedFiles {
@@ -95,7 +96,8 @@ func readSaved(dir string) (saved, error) {
 		"the policy history saved in %s is damaged: %w", dir, err)
 }
 
-// Pin writes the chain to Config.Dir, unless another program has written a longer one meanwhile.
+// Pin saves the client's policy history in Config.Dir. It does nothing if another process has already saved a longer
+// history there.
 func (c *Client) Pin() error {
 	unlock := c.lock()
 	defer unlock()

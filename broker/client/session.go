@@ -15,14 +15,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// sessionLife is how long the user can read after one touch, passphrase or confirmation.
+// sessionLife is how long a temporary session key can sign read-only API calls. After that, the user's own key must
+// authorise a new session key, which may take a touch, a passphrase or a confirmation.
 const sessionLife statement.Seconds = 12 * 60 * 60
 
 // Interactive is implemented by signers that prompt the user, for example for a passphrase. Security keys need not
 // implement it.
 type Interactive interface{ Interactive() }
 
-// sessionKey is the content of Config.SessionFile: a key that may sign reads and nothing else.
+// sessionKey is a temporary key that can sign only read-only API calls, together with the signed message in which the
+// user authorised it. It is saved in Config.SessionFile.
 type sessionKey struct {
 	Seed    []byte          `json:"seed"`
 	Session statement.Proof `json:"session"`
@@ -30,10 +32,11 @@ type sessionKey struct {
 	until statement.Time
 }
 
-// signInSessionSuffix is appended to the path from Config.SessionFile for a session that carries an SSO token.
+// A session key that was authorised with an SSO token is saved in a separate file. That file's path is the result of
+// Config.SessionFile plus signInSessionSuffix.
 const signInSessionSuffix = "-sign-in"
 
-// sessionMargin is how many seconds before its expiry a read session is replaced.
+// The session key for read-only API calls is replaced sessionMargin seconds before it expires.
 const sessionMargin = 5
 
 // Reader returns the signer for the user's read-only API calls. Normally it signs with the user's own key. It signs
@@ -78,7 +81,8 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 	reader.Session = &session.Session
 	reader.Signer, err = ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(session.Seed))
 	if head.SignIn.IsZero() {
-		reader.Until = session.until - api.ReadLife // stop using the session early, because the broker's clock may be ahead
+		// Stop using the session key a little before it expires, in case the broker's clock is ahead of ours.
+		reader.Until = session.until - api.ReadLife
 		if !key.SecurityKey() {
 			reader.After = c.readerWith(signer)
 		}
@@ -114,9 +118,9 @@ func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 	return true
 }
 
-// session returns a temporary key for signing read-only API calls. If the saves argument is true, the key is cached in
-// Config.SessionFile, so that later commands reuse it until it expires. If that file cannot be written, each command
-// creates a new key.
+// session returns a temporary key for signing read-only API calls. If the argument "saves" is true, the key is cached
+// in Config.SessionFile, and later commands reuse the key until it expires. A failure to write that file is ignored, so
+// each command then creates a new key.
 func (c *Client) session(ctx context.Context, head statement.Head, own statement.Key, saves bool) (sessionKey, error) {
 	if !saves {
 		return c.newSession(ctx, head)
@@ -153,7 +157,8 @@ func (c *Client) newSession(ctx context.Context, head statement.Head) (sessionKe
 	return sessionKey{Seed: private.Seed(), Session: proof, until: until}, err
 }
 
-// sessionEnd returns when a read session with this head expires, which is never later than its SSO session.
+// sessionEnd returns the expiry time for a new session key, given the header of the message that authorises the key. If
+// the header has an SSO token, the key expires no later than the user's SSO session.
 func (c *Client) sessionEnd(head statement.Head) statement.Time {
 	if head.SignIn.IsZero() {
 		return head.Created.Add(sessionLife)
@@ -163,8 +168,11 @@ func (c *Client) sessionEnd(head statement.Head) statement.Time {
 
 var errStaleSession = errors.New("the saved session has expired or belongs to another user")
 
-// readSession loads a saved session key, which must have the same user, deployment and SSO token as head. It refuses a
-// key that expires within a minute, unless a new key would last no longer because the SSO session is about to end.
+// readSession loads a saved session key. The key must have been created for the same user, deployment and SSO token as
+// the given message header.
+//
+// A key with less than a minute left is refused, so that the caller creates a new key. The exception is when the SSO
+// session is about to end, because a new key would then expire just as soon.
 func (c *Client) readSession(path string, head statement.Head, own statement.Key) (sessionKey, error) {
 	var kept sessionKey
 	if err := readJSON(path, &kept); err != nil {
@@ -185,9 +193,9 @@ func (c *Client) readSession(path string, head statement.Head, own statement.Key
 		return sessionKey{}, errStaleSession
 	}
 
-	// The session must have been signed by the key that the user is using now, because they may have switched keys
-	// after the old one was blocked. All security keys count as the same here, because the client does not know yet
-	// which of them would sign.
+	// The session key must have been authorised by the SSH key that the user has chosen now. They may have switched SSH
+	// keys because the old key was blocked. If they have chosen a security key, accept any of their security keys,
+	// because the client does not know yet which of them would sign.
 	signer := opened.Signers[0].Key
 	isOwn := signer == own || (signer.SecurityKey() && own.SecurityKey())
 	isDisputed := c.chain.Until(head.Policy.Revision).Place(session.Policy) != policy.Known

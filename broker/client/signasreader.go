@@ -6,9 +6,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SignAsReader signs a document that is not a protocol message, such as an evidence manifest. It uses the same key or
-// SSO session with which the user reads the audit log. The encode callback receives the header, and returns the bytes
-// to sign.
+// SignAsReader signs a document that is not sent to the brokers, such as the manifest of exported audit evidence. It
+// signs with the same credentials (listed key or SSO session) with which the user reads the audit log.
+//
+// The encode callback gets a message header to include in the document, and returns the bytes to sign.
 func (c *Client) SignAsReader(ctx context.Context, kind statement.Kind,
 	encode func(statement.Head) ([]byte, error)) (statement.Proof, error) {
 	head, err := c.Head(statement.KindSession, FilingLife)

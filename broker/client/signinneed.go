@@ -17,7 +17,7 @@ type SignInNeed struct {
 	Issuer       statement.IssuerName // "" allows any identity provider
 	Fresh        bool                 // the user must authenticate again, even with a session at the provider
 	SecondFactor bool
-	Left         statement.Seconds // how long the session should last from now
+	Left         statement.Seconds // how much time the SSO session should have left
 }
 
 // SignInError is wrapped by every refusal that a new SSO login can fix.
@@ -195,7 +195,8 @@ func (c *Client) suggestSignIn(names []policy.Name, refusal *broker.Error) error
 	return nil
 }
 
-// SignInToDecide is SignInToAsk for a decision on a request.
+// SignInToDecide returns the SSO session whose token must be sent with the user's approval or denial of r. It returns
+// nil if the user's key in the policy is enough. See SignInToAsk for the errors.
 func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.SignIn, error) {
 	me := c.Person()
 	age := c.Clock().Sub(r.Created)
@@ -208,8 +209,9 @@ func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.S
 		if !approves {
 			enough = broker.MayRevoke(c.chain.Current(), me, r.Role)
 		} else if len(r.Needs) > 0 {
-			// Being an approver by name is not enough if that part of the quorum is already complete. The user may then
-			// still count as a member of an SSO group, which needs the token.
+			// Check that one of the missing approvals can come from this user by name. If the part of the quorum that
+			// names the user is already complete, they may still be able to approve as a member of an SSO group. For
+			// that they must send their SSO token.
 			enough = slices.ContainsFunc(r.Needs, func(n broker.Need) bool { return slices.Contains(n.From, me) })
 		}
 		if enough || !c.isAmong(role.ApproverNames()) {
@@ -310,8 +312,8 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 	return s
 }
 
-// CheckListedKey returns an error unless the client signs with a key that the policy lists. The argument names the
-// action that requires such a key.
+// CheckListedKey returns an error unless the client signs with a key that the policy lists. The argument "what"
+// describes the attempted action, for the error message.
 func (c *Client) CheckListedKey(what string) error {
 	s := c.actingSignIn()
 	if !s.ProvidersWord() {

@@ -137,8 +137,8 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		named := statement.Certificate{Head: head, Grant: string(r.GrantID()), Key: key}
 		answer, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request))
 		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil &&
-			// Use the grant in the response if our key is its only new key. Otherwise another key was added in the
-			// meantime, and the whole grant is fetched again.
+			// The grant in the response can be used if it has exactly one more key than before, namely ours. If another
+			// key was added in the meantime, fetch the whole grant again instead.
 			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 {
 			*r, err = c.verifyGrant(ctx, *answer.Granted, named.Grant)
 			r.GrantView.Certificates = slices.Concat(earlier, r.GrantView.Certificates)
@@ -182,9 +182,9 @@ func (c *Client) CheckCertificate(grant broker.Grant, certificate *ssh.Certifica
 	}, max(c.Clock(), grant.From))
 }
 
-// FilingLife is the lifetime, in seconds, to put in the header of a message that takes effect as soon as it is
-// submitted, such as a revocation. Brokers have a stricter limit of their own: they refuse any such message that is
-// older than 60 seconds.
+// FilingLife is the lifetime to pass to Client.Head for a message that takes effect as soon as it is submitted, such as
+// a revocation. The message must still be submitted within 60 seconds, because brokers refuse older messages whatever
+// their lifetime.
 const FilingLife statement.Seconds = 300
 
 // ErrArgument marks errors that are caused by an invalid argument from the caller.
@@ -202,8 +202,8 @@ const (
 
 // Keys chooses which of the user's keys signs a message.
 type Keys interface {
-	// Signer returns a signer for one of the accepted keys that can prove the required touch. name is the argument of
-	// SignWith, or "" for any key.
+	// Signer returns a signer for one of the accepted keys. The key must support the given level of user presence. If
+	// the caller chose a key with Client.SignWith, that key's name is passed here. An empty name allows any key.
 	Signer(ctx context.Context, name string, accepted []statement.Key, touch Touch) (ssh.Signer, error)
 }
 
@@ -216,8 +216,8 @@ type PayloadSigner interface {
 // SignWith returns a client that signs messages with the named key from Config.Keys. Reads are signed as before.
 func (c *Client) SignWith(key string) *Client { return &Client{shared: c.shared, key: key} }
 
-// Head returns the head for a new message from the user under the current policy, with the given lifetime. The head
-// includes the user's SSO token if the message needs it.
+// Head returns the header for a new message from the user. The header refers to the current policy, and expires after
+// the given lifetime. It includes the user's SSO token if this kind of message needs that.
 func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(c.config.Random, nonce); err != nil {
@@ -330,7 +330,8 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 	return proof, nil
 }
 
-// checkMaySign returns an error if the client has no key that would be accepted for a message with this head.
+// checkMaySign returns an error if the user lacks the credentials to sign a message with this header. Depending on the
+// header, that takes either a valid SSO session or a key that the policy lists.
 func (c *Client) checkMaySign(head statement.Head) error {
 	if c.passkey != nil {
 		return broker.Refusef(broker.Denied, "use the command line with your SSH key", "a passkey session is read-only")
@@ -342,7 +343,8 @@ func (c *Client) checkMaySign(head statement.Head) error {
 	return err
 }
 
-// signerOf finds the key that must sign a message with this head.
+// signerOf returns the signer for a message with this header. If the header has an SSO token, that is the key to which
+// the token is bound. Otherwise it is one of the user's keys in the policy.
 func (c *Client) signerOf(ctx context.Context, head statement.Head, touch Touch) (ssh.Signer, error) {
 	if err := c.checkMaySign(head); err != nil {
 		return nil, err
@@ -406,7 +408,8 @@ func (c *Client) signerFor(ctx context.Context, touch Touch) (ssh.Signer, error)
 	return signer, err
 }
 
-// touchToRequest returns the Touch that the role requires for signing a request.
+// touchToRequest returns the level of user presence, such as a touch on a security key, that the role requires for
+// signing the request.
 func touchToRequest(doc *policy.Document, r statement.Request) Touch {
 	switch _, machine := doc.Machines[r.Person]; {
 	case doc.RequestFactor(r) == policy.SecurityKey:
@@ -419,7 +422,8 @@ func touchToRequest(doc *policy.Document, r statement.Request) Touch {
 
 // touchToCertify returns the level of user presence that the role requires for adding another certificate key to a grant.
 func touchToCertify(doc *policy.Document, r statement.Request) Touch {
-	if doc.SignInOf(r.Person).ProvidersWord() { // the same key that signed the request signs again
+	// A user whose key is not in the policy must sign with the same key as for the request, so no touch is required.
+	if doc.SignInOf(r.Person).ProvidersWord() {
 		return NoTouch
 	}
 	if doc.Roles[r.Role].Factors.Ask == policy.SecurityKey {
@@ -428,8 +432,8 @@ func touchToCertify(doc *policy.Document, r statement.Request) Touch {
 	return touchToRequest(doc, r)
 }
 
-// shownBy returns an error unless the signature's security key flags show the level of user presence that t requires.
-// This avoids submitting a message that brokers would refuse.
+// shownBy checks that a message was signed with the level of user presence t, judging by the flags that a security key
+// sets in its signature. Checking locally avoids submitting a message that brokers would refuse.
 func (t Touch) shownBy(proof statement.Proof) error {
 	if t == NoTouch {
 		return nil
@@ -458,7 +462,8 @@ func (c *Client) NewGrantKey() (crypto.Signer, statement.Key, error) {
 	return c.Policy().GrantKeyType().NewKey(c.config.Random)
 }
 
-// NewKey makes an ed25519 key in memory. Hosts under FIPS refuse it as the key of a grant: see NewGrantKey.
+// NewKey generates an Ed25519 key in memory. For the key in a grant's SSH certificate, use NewGrantKey instead, because
+// hosts in FIPS mode refuse Ed25519.
 func NewKey(random io.Reader) (ed25519.PrivateKey, statement.Key, error) {
 	_, private, err := ed25519.GenerateKey(random)
 	if err != nil {

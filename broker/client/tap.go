@@ -35,7 +35,8 @@ const (
 func (t Tap) sshSignature() (*ssh.Signature, error) {
 	var numbers struct{ R, S *big.Int }
 	var client struct {
-		// Origin stays raw JSON, with any escapes, because ssh-keygen compares it byte for byte with the client data.
+		// Do not decode JSON escapes in the origin. When ssh-keygen verifies the signature, it compares the origin byte
+		// for byte with the raw JSON in t.ClientData.
 		Origin jsontext.Value `json:"origin"`
 	}
 	data := t.AuthenticatorData
@@ -54,8 +55,8 @@ func (t Tap) sshSignature() (*ssh.Signature, error) {
 			Origin: strings.Trim(string(client.Origin), `"`), ClientData: t.ClientData, Extensions: data[extensionsAt:]})}, nil
 }
 
-// proof attaches the tap's signature to the draft. The browser does not say which passkey signed, so it tries each of
-// the user's.
+// proof combines a draft with the passkey's signature into a signed message. The browser does not say which passkey
+// signed, so each of the user's passkeys is tried until the signature verifies.
 func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (statement.Proof, statement.Signer, error) {
 	signature, err := t.sshSignature()
 	if err != nil {
@@ -76,8 +77,10 @@ func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (stat
 		"this was not signed by a passkey of %s: %w", person, err)
 }
 
-// WhoTapped returns the user whose passkey signed a draft on the policy's mobile approval server. The payload may be
-// any bytes. It costs one signature verification for each passkey in the policy.
+// WhoTapped returns the user whose passkey signed the draft. The signature must have been made on the mobile approval
+// server that the policy names. The draft's payload need not be a valid message.
+//
+// The function may have to try the signature against every passkey in the policy.
 func WhoTapped(doc *policy.Document, d Draft, tap Tap) (statement.Person, error) {
 	for person, entry := range doc.People {
 		if len(entry.Passkeys) == 0 {

@@ -31,9 +31,9 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 type hostAnswer struct {
 	api.Hosts
 	isWhole   bool
-	asked     []string           // the names that were searched for; a name missing from the answer is not enrolled
+	asked     []string           // the host names that were searched for; any that the broker did not return is not enrolled
 	mayUpdate bool               // the client may fetch the policy revisions that the answer refers to
-	progress  hoststore.Progress // saved with the hosts, unless its Revision is 0
+	progress  hoststore.Progress // how up to date the store is after this answer; not saved if progress.Revision is 0
 }
 
 // hostMerge merges a broker's list of hosts into the client's host store.
@@ -55,7 +55,8 @@ type hostMerge struct {
 	hasNewRemoval bool
 }
 
-// verifyHosts compares the shown hosts with the saved ones, saves the result, and returns those that verify.
+// verifyHosts verifies a list of hosts from a broker, merges it into the saved hosts, and returns the hosts that were
+// accepted.
 func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (hostsByName, error) {
 	var proofs []statement.Proof
 	for _, view := range shown.Hosts.Hosts {
@@ -103,7 +104,8 @@ func (m *hostMerge) run(ctx context.Context) hostsByName {
 		}
 	}
 	for name, host := range m.before {
-		if host.removal != nil && m.saved[name].IsImported { // releases up to 0.3.0 stored the removal only with the host
+		// Releases up to 0.3.0 stored a removal only in the host's own entry. Copy it to the table of removals.
+		if host.removal != nil && m.saved[name].IsImported {
 			m.applyRemoval(host.removal)
 		}
 	}
@@ -138,8 +140,9 @@ func (m *hostMerge) run(ctx context.Context) hostsByName {
 	return verified
 }
 
-// readAffected reads the saved hosts that the answer may change or contradict. It uses the signed names and keys, not
-// the unverified copies that the broker adds.
+// readAffected loads the saved hosts that the broker's answer may update or conflict with. It looks them up by the
+// names and SSH keys inside the signed messages. The broker also sends those values unsigned, but could have falsified
+// them there.
 func (m *hostMerge) readAffected() savedHosts {
 	if m.shown.isWhole {
 		m.store.Preload()
@@ -164,8 +167,9 @@ func (m *hostMerge) readAffected() savedHosts {
 		_, bare := hostaddr.Spellings(name)
 		m.covered[statement.HostName(bare)] = true
 	}
-	// Also load the hosts that removals name. Do not add them to m.covered, which would treat them as gone: the removal
-	// may be for an earlier machine with the same name.
+	// Also load each host for which the answer contains a removal. The removal may be for an earlier machine with the
+	// same name, so the saved host may still be enrolled. That is why these names are not added to m.covered, where
+	// absence from the answer would count as proof that the host is gone.
 	for _, proof := range m.shown.Removed {
 		names = append(names, string(removalIn(proof).Name))
 	}
@@ -191,8 +195,8 @@ func (m *hostMerge) covers(name statement.HostName) bool {
 	return m.covered[name] || (m.shown.isWhole && len(m.opened) > 0)
 }
 
-// isSavedAhead reports whether a host was saved under a policy revision that this client lacks, for example because the
-// saved policy was lost. It cannot be used for now, but nothing older may replace it.
+// isSavedAhead reports whether a saved host's token refers to a newer policy revision than the client has. That can
+// happen if the saved policy was lost. Such a host cannot be used for now, but an older enrolment must not replace it.
 func (m *hostMerge) isSavedAhead(name statement.HostName) bool {
 	if _, isLoaded := m.before[name]; isLoaded || m.saved[name] == nil {
 		return false
@@ -238,8 +242,8 @@ func (m *hostMerge) putChanges() {
 	m.store.SetState(m.state)
 }
 
-// reject warns about data that the client does not accept, and marks the host to be fetched again. The host's name is
-// the first argument of the format.
+// reject warns the user that a broker's data about a host was not accepted, and marks the host to be fetched again. The
+// warning is formatted as by fmt.Sprintf(format, name, args...).
 func (m *hostMerge) reject(format string, name statement.HostName, args ...any) {
 	m.client.config.Warn(format, append([]any{name}, args...)...)
 	m.fetchAgain(name)
@@ -256,7 +260,8 @@ const (
 	wasRemoved  = "an operator removed it; if a restore has undone that, an operator must remove it again"
 )
 
-// shownHost is a verified host, and the report of its keys that a broker shows with it.
+// shownHost is a verified host from a broker's answer. If the broker also sent a report of the host's new SSH keys,
+// that report is included but not yet verified.
 type shownHost struct {
 	Host
 	rekeyed *statement.Proof
@@ -284,7 +289,7 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 		case err != nil:
 			m.reject(ignoredHost, name, explainRefusedHost(err, unfetched))
 			if seen && (errors.Is(err, hostverify.ErrNotPinned) || (older.Token.Pool != "" && isSameIdentity)) {
-				m.listed[name] = true // keep the host as it was verified earlier
+				m.listed[name] = true // ignore the new enrolment, but keep using the saved host
 			}
 		case hoststore.Removals.Get(m.store, enrolment.Identity) != nil:
 			m.reject(ignoredHost, name, wasRemoved)
@@ -302,8 +307,9 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 	}
 
 	if len(unpinned) > 0 {
-		// Restrict these hosts to the known DNS domains only if the client has fetched a full host list before. Search
-		// results show only a part of the fleet.
+		// These hosts were enrolled by a former operator, and must be in a DNS domain that the client already knows.
+		// Apply that rule only if the client has fetched a full host list before, because search results show only some
+		// of the fleet's domains.
 		knewFleet := len(m.before) > 0 && (m.state.Listed > 0 || m.state.KnewFleet)
 		limits := limitsBy(m.known, knewFleet)
 		for _, host := range unpinned {
@@ -313,8 +319,8 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 	m.addPoolHosts(pooled)
 }
 
-// explainRefusedHost adds advice to the error about a refused host, or the reason why an identity provider's keys are
-// missing.
+// explainRefusedHost adds advice for the user to an error from verifying a host. The argument "unfetched" is the error
+// from fetching identity providers' keys, which may explain why verification failed.
 func explainRefusedHost(err, unfetched error) error {
 	switch {
 	case errors.Is(err, hostverify.ErrNotPinned):
@@ -348,8 +354,10 @@ func (h Host) isNewerThan(other Host) bool {
 		cmp.Compare(h.Token.Created, other.Token.Created)) > 0
 }
 
-// isSameMachine reports whether two enrolments have the same identity and token. A host enrols a second time when
-// restored brokers have forgotten it. Pool hosts change their tokens, so only their identities are compared.
+// isSameMachine reports whether two enrolments come from the same machine. A machine can enrol twice, for example if
+// the brokers forgot it in a restore from a backup.
+//
+// The identity keys must be equal. So must the tokens, except for pool hosts, which renew their tokens.
 func (h Host) isSameMachine(other Host) bool {
 	return h.Enrolment.Identity == other.Enrolment.Identity &&
 		(h.Enrolment.Token.Hash() == other.Enrolment.Token.Hash() || (h.Token.Pool != "" && other.Token.Pool != ""))
@@ -369,8 +377,8 @@ func (h Host) withEnrolmentOf(again Host) Host {
 	return h
 }
 
-// keepNewer stores a host from the broker's answer and applies its key report. It replaces a different machine of the
-// same name only if the new token is newer.
+// keepNewer adds a host from the broker's answer to the known hosts, and applies any report of new SSH host keys. If a
+// different machine is already known under that name, the machine with the newer enrolment token is kept.
 func (m *hostMerge) keepNewer(shown shownHost) {
 	host := shown.Host
 	name := host.Token.Name

@@ -56,13 +56,15 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 // Changes signals when something that concerns the user may have changed. The broker's event stream is not trusted: it
 // only prompts the caller to fetch and verify again.
 type Changes struct {
-	Others bool // also signal other users' activity, which brokers reveal only as growth of the audit log
+	// Others makes Next also return for other users' activity. Brokers do not send those events, but they do reveal
+	// that the audit log has grown.
+	Others bool
 
 	client    *Client
 	after     *uint64     // the log index after which the stream resumes
 	stream    *api.Stream // nil while no stream is open
 	skipOld   bool        // ignore events until the first heartbeat
-	reached   uint64      // how far the log had grown when the caller last looked
+	reached   uint64      // the audit log index in the last heartbeat that was signalled to the caller
 	lookAgain time.Time
 }
 
@@ -98,8 +100,8 @@ func (w *Changes) Next(ctx context.Context) error {
 	}
 }
 
-// open opens the stream. Next then returns at once, so that the caller checks for changes from before the stream was
-// open.
+// open connects to the broker's event stream. Changes.Next returns right afterwards, without waiting for an event. That
+// makes its caller look for changes that happened while no stream was open.
 func (w *Changes) open(ctx context.Context) error {
 	reads, err := w.client.API(ctx)
 	if err != nil {
@@ -114,7 +116,8 @@ func (w *Changes) open(ctx context.Context) error {
 	return nil
 }
 
-// grown reports whether Others is set and a heartbeat shows that the audit log has grown.
+// grown reports whether a heartbeat from the broker shows that the audit log has grown. It is always false unless the
+// caller asked for other users' activity (w.Others).
 func (w *Changes) grown(frame api.Frame) bool {
 	if !w.Others || frame.Index == nil || *frame.Index == w.reached {
 		return false
@@ -134,7 +137,8 @@ func (w *Changes) overdue() bool {
 	return true
 }
 
-// pause waits before a retry if err says that no broker answered. It returns any other error at once.
+// pause decides whether to retry after an error. If no broker was available, it sleeps for one to two seconds and
+// returns nil, so that the caller retries. Any other error is returned at once.
 func pause(ctx context.Context, err error) error {
 	if broker.KindOf(err) != broker.Unavailable && ctx.Err() == nil {
 		return err

@@ -9,8 +9,8 @@ type StartCheck struct {
 	Checks broker.ProposerChecks `json:"judged"`
 }
 
-// ChecksOf returns the leader's checks of the signed message or Tick that caused an event. An auditor who replays the
-// event cannot repeat these checks and has to trust them.
+// ChecksOf returns the results that an event stores for checks that only the Raft leader could make, such as of a TOTP
+// code or a source address. An auditor who replays the event cannot repeat those checks, and has to trust the results.
 func ChecksOf(e Event) broker.ProposerChecks {
 	return Field[broker.ProposerChecks](e, "Checks")
 }

@@ -4,14 +4,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Spender identifies the owner of a daily budget, which limits the bytes that it can add to the audit log. Each host
-// has a budget, and so does each key or SSO login of a user or workload. From rules version 7, each host name or pool
-// also has a separate budget for refused enrolment attempts.
+// Spender identifies whom a daily budget belongs to. A daily budget limits how many bytes its owner can add to the
+// audit log.
+//
+// Each host has a budget. A user or workload has a budget for each of their keys and SSO identities. From rules version
+// 7, refused enrolment attempts count against a separate budget for each host name or pool.
 type Spender struct {
 	Host   statement.HostName `json:"host,omitzero"`
 	Person statement.Person   `json:"person,omitzero"`
-	// With says what the Person signed with: the fingerprint of a key in the policy, or else their SSO subject or
-	// workload identity. In a budget for refused enrolments, it is "host NAME" or "pool NAME" instead.
+	// With tells a user's budgets apart. If the user signed with a key from the policy, it is that key's fingerprint.
+	// Otherwise it is their SSO subject or workload identity. In a budget for refused enrolments, it is "host NAME" or
+	// "pool NAME".
 	With string `json:"with,omitzero"`
 	// Blocked marks the separate budget that a signer uses while blocked. Otherwise an attacker could use up the budget
 	// before the block, and their attempts after it would not be logged.
@@ -22,8 +25,9 @@ type Spender struct {
 // or a user.
 func (s Spender) IsEnrolments() bool { return s.Host == "" && s.Person == "" }
 
-// BudgetSpent records that the previous event used up the daily budget of a host or key, or brought a host to its
-// ceiling, the hard daily limit.
+// BudgetSpent records that a host or key has reached a limit on the bytes that it may add to the audit log today. It
+// directly follows the event that reached the limit. The limit is either the daily budget, or a host's higher, hard
+// limit.
 type BudgetSpent struct {
 	Header  `json:",embed"`
 	Spender `json:",embed"`

@@ -21,9 +21,10 @@ func Encode(e Event) ([]byte, error) {
 	return data, nil
 }
 
-// Decode reads a leaf strictly: it accepts only the one valid encoding, and checks that the proof in the event is
-// of the right kind of statement. It verifies no signature. An unknown version or kind is ErrUnknownVersion, which
-// stops a broker.
+// Decode decodes one event of the audit log. It accepts only the canonical encoding. It checks that the event holds the
+// right kind of signed message, but verifies no signatures.
+//
+// For an unknown version or kind of event, it returns ErrUnknownVersion, which makes a broker stop.
 func Decode(data []byte) (Event, error) {
 	var head struct {
 		V    int              `json:"v"`
@@ -70,9 +71,9 @@ func DecodeUnchecked(leaf []byte) (Event, error) {
 	return e, json.Unmarshal(leaf, e)
 }
 
-// MayBeKind reports whether an encoded event may be of one of the given kinds. It searches the JSON for "kind":"NAME"
-// instead of decoding it. Free text in the event cannot cause a false match, because quotes inside JSON strings are
-// escaped.
+// MayBeKind is a fast filter that reports whether an encoded event may have one of the given kinds. It just searches
+// the JSON for the bytes "kind":"NAME". User-supplied text cannot imitate those bytes, because quotes inside JSON
+// strings are escaped.
 func MayBeKind(leaf []byte, kinds ...broker.EventKind) bool {
 	return slices.ContainsFunc(kinds,
 		func(kind broker.EventKind) bool { return bytes.Contains(leaf, []byte(`"kind":"`+string(kind)+`"`)) })

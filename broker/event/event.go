@@ -31,7 +31,7 @@ type Event interface {
 	stamp(with Header)
 }
 
-// Stamp sets an event's head. Only the state machine stamps events, when it decides them.
+// Stamp fills in an event's Header. Only the state machine calls it, when it creates the event.
 func Stamp(e Event, index uint64, at statement.Time) {
 	e.stamp(Header{V: Version, Index: index, At: at, Kind: kindOf(e)})
 }
@@ -81,13 +81,13 @@ type RequestWithdrawn struct {
 type RequestExpired struct {
 	Header  `json:",embed"`
 	Request broker.RequestID `json:"request"`
-	Why     broker.Reason    `json:"why,omitzero"` // empty if the request simply timed out
+	Why     broker.Reason    `json:"why,omitzero"` // why the request expired early; empty if it simply timed out
 }
 
 // GrantOpened records a new grant. It is followed by one CertificateIssued for each of the grant's keys.
 type GrantOpened struct {
 	Header `json:",embed"`
-	By     statement.Hash `json:"by"` // the decision, request or policy that completed the quorum
+	By     statement.Hash `json:"by"` // hash of the approval, request or policy revision that caused the grant to open
 	Grant  broker.Grant   `json:"grant"`
 }
 
@@ -168,7 +168,7 @@ type PolicyForked struct {
 type HostEnrolled struct {
 	Header `json:",embed"`
 	Host   statement.HostName    `json:"host"`
-	Checks broker.ProposerChecks `json:"judged,omitzero"` // only for a host in a pool
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // the leader's check of the source address; pool hosts only
 	Proof  statement.Proof       `json:"proof"`
 }
 
@@ -233,11 +233,12 @@ type EpochBegun struct {
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// GrantStarted records that a scheduled grant passed its second check and its window has begun.
+// GrantStarted records that a grant that was scheduled for later has now begun. Brokers have checked again that the
+// policy still allows the grant.
 type GrantStarted struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID        `json:"grant"`
-	Checks broker.ProposerChecks `json:"judged,omitzero"` // the leader's checks, if the role is limited to certain hours
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // the leader's check of the time of day, if the role has allowed hours
 }
 
 // GrantReviewed records that a user reviewed the activity under an emergency grant.
@@ -245,7 +246,7 @@ type GrantReviewed struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID   `json:"grant"`
 	Person statement.Person `json:"person"`       // the reviewer
-	Own    bool             `json:"own,omitzero"` // the reviewer held the grant
+	Own    bool             `json:"own,omitzero"` // the user reviewed their own grant
 	Proof  statement.Proof  `json:"proof"`
 }
 
@@ -253,11 +254,12 @@ type GrantReviewed struct {
 type EntryReviewed struct {
 	Header  `json:",embed"`
 	Host    statement.HostName `json:"host"`
-	Session string             `json:"session"`         // the host's ID for the session
-	Report  statement.Hash     `json:"report,omitzero"` // the session's report; set if the review covers several sessions
-	Person  statement.Person   `json:"person"`          // the reviewer
-	Own     bool               `json:"own,omitzero"`    // the reviewer is one of the custodians
-	Proof   statement.Proof    `json:"proof"`
+	Session string             `json:"session"` // the ID that the host gave to the session
+	// Hash of the host's report of this session; set only if one review covers several sessions.
+	Report statement.Hash   `json:"report,omitzero"`
+	Person statement.Person `json:"person"`       // the reviewer
+	Own    bool             `json:"own,omitzero"` // the reviewer is one of the custodians
+	Proof  statement.Proof  `json:"proof"`
 }
 
 // RenewalAsked records that a user asked the stewards to extend their eligibility for a role.

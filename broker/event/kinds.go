@@ -72,13 +72,14 @@ var kinds = map[Event]statement.Kind{
 
 const (
 	unsigned   statement.Kind = ""
-	anyMessage statement.Kind = "any" // the kind of message varies, and is stored in the event
+	anyMessage statement.Kind = "any" // the event can hold any kind of signed message, and has a field that says which
 )
 
-// description holds an event type's kind of signed message and the positions of its fields.
+// description holds the metadata of one event type: which kind of signed message it carries, and where its struct
+// fields are.
 type description struct {
 	message statement.Kind
-	// Fields maps a field's name to its index for reflect's FieldByIndex. FieldByName is too slow to call for every
+	// The index of each field by name, for reflect.Value.FieldByIndex. FieldByName would be too slow to call for every
 	// event.
 	fields map[string][]int
 }

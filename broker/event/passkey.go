@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PasskeyOf returns the passkey that signed a proof, or the zero Signer if another kind of key did. It skips verifying
-// other signatures, because an audit log has so many.
+// PasskeyOf returns the passkey that signed a message, or the zero Signer if another kind of key did. It verifies the
+// signature only if it has the passkey format, because verifying every signature in an audit log would be slow.
 func PasskeyOf(p statement.Proof) statement.Signer {
 	if len(p.Signatures) == 0 || !bytes.Contains(p.Signatures[0], []byte(statement.PasskeyFormat)) {
 		return statement.Signer{}

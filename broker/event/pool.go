@@ -39,9 +39,11 @@ func ChangesEnrolment(e Event) bool {
 	return false
 }
 
-// JoinsOrLeaves reports whether a host joins or leaves in an event. Unlike ChangesEnrolment, it ignores the renewal of
-// a host that is still enrolled. Indexes list these events for each host, so the result must never change for a
-// released kind of event.
+// JoinsOrLeaves reports whether the event adds a host to the deployment or takes one out. Unlike ChangesEnrolment, it
+// is false if a host that is still enrolled just renews its enrolment.
+//
+// The result must never change for a released kind of event, because the audit log's indexes already list these events
+// for each host.
 func JoinsOrLeaves(e Event) bool {
 	if renewed, is := e.(*HostRenewed); is {
 		return renewed.Returned

@@ -10,7 +10,7 @@ type RevisionProposed struct {
 	Header   `json:",embed"`
 	Revision uint64           `json:"revision"`
 	Person   statement.Person `json:"person"`
-	Until    statement.Time   `json:"until"` // when the proposal expires; no event marks that
+	Until    statement.Time   `json:"until"` // when the proposal expires; the expiry itself is not logged
 	Proof    statement.Proof  `json:"proof"`
 }
 
@@ -28,5 +28,5 @@ type RevisionDeclined struct {
 	Revision  uint64           `json:"revision"`
 	Person    statement.Person `json:"person"`
 	Withdrawn bool             `json:"withdrawn,omitzero"` // Person is the steward who proposed the revision
-	Proof     statement.Proof  `json:"proof"`              // a denial that names the revision's hash
+	Proof     statement.Proof  `json:"proof"`              // the steward's signed denial, with the revision's hash
 }

@@ -14,7 +14,7 @@ type FactorsResealed struct {
 // ResealedSeed is a user's unchanged TOTP seed and recovery codes, encrypted into a new age file.
 type ResealedSeed struct {
 	Person statement.Person `json:"person"`
-	Was    statement.Hash   `json:"was"` // hash of the age file that Sealed replaces
+	Was    statement.Hash   `json:"was"` // hash of the old encrypted seed, which is being replaced
 	Sealed []byte           `json:"sealed"`
 }
 

@@ -11,8 +11,8 @@ import (
 
 // This file is the only place that works out who has an active grant for an admin role.
 
-// AdminWindows returns the admin duties (operator, auditor) that the signer holds through active grants, each with the
-// time at which its last grant ends.
+// AdminWindows returns the admin duties (operator, auditor) that the signer has right now through grants. It maps each
+// duty to the time at which the signer's last active grant for that duty ends.
 func (s *State) AdminWindows(who Signer, now statement.Time) map[statement.Admin]statement.Time {
 	doc := s.chain.Current().As(who.SignIn)
 	if _, eligible := doc.AdminRoleFor(who.Person, statement.Operator, statement.Auditor); !eligible || now >= doc.Expires {
@@ -29,8 +29,9 @@ func (s *State) AdminWindows(who Signer, now statement.Time) map[statement.Admin
 	return windows
 }
 
-// holds reports whether the signer may use a grant. A key that the policy does not list must be the key that made the
-// request, so that an identity provider cannot add its own key to an approved grant.
+// holds reports whether the signer may use the grant of the request r. If the signer's key is not listed in the policy,
+// it must be the same key that signed the request. The identity provider could otherwise take over an approved grant,
+// by issuing a token for a key of its own.
 func (s Signer) holds(r *Request) bool {
 	return s.Owns(r.Asker()) && (s.Listed() || s.SignIn.Key == r.SignIn.Key)
 }
@@ -40,8 +41,8 @@ func (s *State) ChainFor(who Signer, now statement.Time) policy.Chain {
 	return s.chain.As(who.SignIn).Holding(who.Person, slices.Sorted(maps.Keys(s.AdminWindows(who, now)))...)
 }
 
-// requireAdmin checks that the signer of the current message has one of the given admin duties; see
-// broker.RequireAdmin.
+// requireAdmin checks that the signer of the current message has one of the given admin duties. If not, it returns the
+// given error, or an error that names a role which the user could request to get the duty.
 func (t *transition) requireAdmin(otherwise error, admins ...statement.Admin) error {
 	return broker.RequireAdmin(t.chain.Current(), t.signer.Person, otherwise, admins...)
 }

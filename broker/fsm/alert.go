@@ -46,8 +46,11 @@ func (s *State) applyAlert(e *event.GrantAlerted) {
 	})
 }
 
-// logNotice logs a message from an operator or auditor that changes no state. No state is needed, because alerts and
-// notifications are derived from the audit log, and a drill's sessions await review like any other break-glass session.
+// logNotice logs an operator's or auditor's acknowledgement of alerts, test notification, or announcement of a
+// break-glass drill.
+//
+// These events need not change the state. Alerts and notifications are computed from the audit log, and a drill's
+// sessions await review like any other break-glass session.
 func (t *transition) logNotice(e event.Event) error {
 	if err := t.requireOperatorOrAuditor(); err != nil {
 		return err

@@ -9,9 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Announced is a policy revision that is waiting for its delay to pass. It takes effect at From, unless a revision that
-// needs no delay is adopted first. A second delayed revision cannot replace it, because the two could then keep each
-// other from ever taking effect.
+// Announced is a policy revision that is waiting for its delay to pass. It takes effect at the time in the From field,
+// unless a revision without a delay is adopted first.
+//
+// One waiting revision cannot replace another. Otherwise two revisions could keep replacing each other, and neither
+// would ever take effect.
 type Announced struct {
 	Revision uint64          `json:"revision"`
 	Index    uint64          `json:"index"` // index of the PolicyAnnounced event
@@ -21,7 +23,7 @@ type Announced struct {
 	Stewards []statement.Person `json:"stewards,omitempty"` // who signed the revision; empty if custodians did
 }
 
-// Announced returns the announced revision, if there is one.
+// Announced returns the policy revision that is waiting for its delay to pass, if there is one.
 func (s *State) Announced() (Announced, bool) {
 	if s.announced == nil {
 		return Announced{}, false
@@ -29,11 +31,11 @@ func (s *State) Announced() (Announced, bool) {
 	return *s.announced, true
 }
 
-// announce handles a policy revision that must wait for a delay. The first submission logs PolicyAnnounced. If the
-// revision is submitted again after the delay, it is adopted.
+// announce handles a policy revision that must wait for a delay. When the revision is first submitted, a
+// PolicyAnnounced event is logged. When it is submitted again after the delay, it is adopted.
 //
-// A Tick adopts a due revision by submitting it again in this way. An auditor can therefore replay the adoption from
-// the PolicyAdopted event alone, without knowing about the Tick.
+// The second submission normally comes from the leader's periodic Tick command. Because it is an ordinary submission,
+// an auditor can replay it from the PolicyAdopted event alone, without knowing about the Tick.
 func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outcome, error) {
 	next, err := t.chain.Adopt(p)
 	if err != nil {
@@ -63,8 +65,8 @@ func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outco
 	return outcomeOf(p.Hash(), t.events), nil
 }
 
-// addAnnounced applies a PolicyAnnounced event. If the revision is the stewards' pending proposal, it closes the
-// proposal.
+// addAnnounced stores a revision that has begun to wait for its delay. If the stewards were collecting signatures for
+// this revision, their proposal is now complete and is closed.
 func (s *State) addAnnounced(e *event.PolicyAnnounced) {
 	s.announced = &Announced{Revision: e.Revision, Index: e.Index, From: e.From, Proof: e.Proof, Stewards: e.Stewards}
 	if p, waits := s.Proposal(e.At); waits && s.stewardsAnnounced(p.Hash) {
@@ -77,21 +79,21 @@ func (s *State) stewardsAnnounced(revision statement.Hash) bool {
 	return s.announced != nil && len(s.announced.Stewards) > 0 && s.announced.Proof.Hash() == revision
 }
 
-// stoppedBy returns the steward who cancelled a delayed revision by signing the newest revision. It returns "" if the
-// newest revision cancels nothing.
+// stoppedBy checks whether the chain's newest revision, p, cancels a revision that was waiting for its delay. If so, it
+// returns the steward who signed p. Otherwise it returns "".
 func stoppedBy(next policy.Chain, p statement.Proof) statement.Person {
 	if next.Current().Stops == "" {
 		return ""
 	}
 	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // the signatures were already verified
-	// Look up the signer among the new revision's own stewards. A cancelling revision does not change who the stewards
-	// are.
+	// Signers are normally looked up in the previous revision. The new revision works just as well here, because a
+	// cancelling revision has the same stewards.
 	signed, _ := next.Current().Signatures(next.Current(), signers)
 	return signed.Stewards[0]
 }
 
-// announcedIsDue reports whether the announced revision should be adopted now. Its delay must be over, and at least one
-// broker that it lists must be a voter.
+// announcedIsDue reports whether the delayed policy revision should be adopted now. The delay must be over, and the
+// revision must leave the cluster with at least one voting broker.
 func (s *State) announcedIsDue(now statement.Time) bool {
 	if s.announced == nil || now < s.announced.From {
 		return false

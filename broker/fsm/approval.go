@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// approval records who made a decision and when it expires. Its SignIn is left unset, because the meaning of an ID
-// token depends on the current policy; approvalsOf fills it in.
+// approval records who made a decision and when it expires. The embedded SignIn field is left nil here, because the
+// meaning of an SSO token depends on the current policy. State.approvalsOf fills that field in when it is needed.
 type approval struct {
 	broker.Approval
 	signedIn bool
@@ -78,9 +78,10 @@ func (s *State) lacksCode(doc *policy.Document, r *Request) func(decision statem
 	return func(decision statement.Hash) bool { return demanded && !slices.Contains(r.ApprovedWithCode, decision) }
 }
 
-// dropWithoutCode removes the approvals that lack a required TOTP code from a checked grant proof. The last argument
-// lists the decisions that arrived in the current command. Those are kept: their codes have just been checked, but the
-// state does not show that yet.
+// dropWithoutCode removes approvals from a checked grant proof if they came without a TOTP code that the role requires.
+//
+// The argument "now" lists the decisions that arrived in the current command. Those are always kept: their codes have
+// just been checked, but the state does not show that yet.
 func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier, now ...statement.Hash) {
 	lacksCode := t.state.lacksCode(t.chain.Current(), r)
 	checked.DropApprovals(func(a broker.Approval) bool {
@@ -88,9 +89,10 @@ func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier,
 	})
 }
 
-// hasDecided reports whether the approver already has a valid decision on the request. A passkey approval is ignored if
-// a policy change has left the request with more passkey approvals than the role allows. That lets the approver approve
-// again with an SSH key.
+// hasDecided reports whether the approver already has a valid decision on the request.
+//
+// After a policy change, a request may have more passkey approvals than its role allows. Passkey approvals are then
+// ignored here, so that their authors can approve again with an SSH key.
 func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool {
 	lacksCode := s.lacksCode(s.chain.Current(), r)
 	return slices.ContainsFunc(s.decisionsOf(r, approver), func(d broker.Approval) bool {
@@ -98,9 +100,10 @@ func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool
 	})
 }
 
-// decisionsOf returns the approver's earlier decisions on a request, including any made under another user name. If the
-// approver now signs with a key that the policy lists, it leaves out decisions that they made with only an SSO login.
-// They can then decide again with the key, which may have more rights.
+// decisionsOf returns the approver's earlier decisions on a request, including any made under another user name.
+//
+// A key that the policy lists may have more rights than an SSO login alone. So if the approver now signs with such a
+// key, their SSO-only decisions are left out, which lets them decide again.
 func (s *State) decisionsOf(r *Request, approver Signer) []broker.Approval {
 	return slices.DeleteFunc(s.approvalsOf(r), func(d broker.Approval) bool {
 		return !approver.mayBe(approverOf(d)) || (approver.Listed() && !approverOf(d).Listed())
@@ -197,6 +200,7 @@ func (t *transition) checkApproval(r *Request, d statement.Decision, o statement
 	return t.checkHook(r.Body.Role, role)
 }
 
-// maxApprovalsOfOne limits how often one user may approve the same request, each time after their previous approval
-// expired. Every decision stays in the grant proof and is verified again with each later one.
+// maxApprovalsOfOne limits how often one user may approve the same request. A user can approve again whenever their
+// previous approval has expired. The limit is needed because expired approvals stay in the grant proof, which is
+// verified again for each new decision.
 const maxApprovalsOfOne = 10

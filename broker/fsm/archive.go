@@ -53,7 +53,8 @@ func (t *transition) archiveAuditLog(a statement.Archive, p statement.Proof) err
 	return nil
 }
 
-// CheckRetention refuses an archive of events that brokers must still keep.
+// CheckRetention checks an operator's message that lets brokers delete archived events. It refuses the message if some
+// of those events are still within the policy's retention period.
 func (s *State) CheckRetention(a statement.Archive, now statement.Time) error {
 	doc := s.chain.Current()
 	switch retention := s.retentionUnder(doc); {
@@ -72,14 +73,17 @@ func (s *State) addArchived(e *event.RecordArchived) {
 	s.cluster.Archived = all[max(0, len(all)-MaxArchived):]
 }
 
-// retentionUnder returns how long audit log events are kept. That is the period in doc, unless the state records a
-// delayed change to a shorter period. doc must be the last revision that followRetention has processed.
+// retentionUnder returns how long brokers must keep audit log events. Normally that is the period in the policy doc.
+// But a shorter period takes effect only after a delay, and if the state is tracking such a change, that record is
+// returned.
+//
+// The caller must pass the last revision that followRetention has processed.
 func (s *State) retentionUnder(doc *policy.Document) policy.Retention {
 	return cmp.Or(s.cluster.Retention, policy.Retention{Keep: doc.KeepEvents()})
 }
 
-// followRetention updates the retention period after a revision is adopted. From rules version 7 on, a shorter period
-// takes effect only after a delay.
+// followRetention applies a newly adopted revision's setting for how long brokers keep audit log events. From rules
+// version 7 on, a shorter period takes effect only after a delay.
 func (s *State) followRetention(before *policy.Document) {
 	if s.Rules() < feature.RetentionDelay || s.chain.Ref().Revision == 1 {
 		return
@@ -91,8 +95,8 @@ func (s *State) followRetention(before *policy.Document) {
 	s.cluster.Retention = next
 }
 
-// limitRetentionDelay runs after a restore. It ensures that a pending, shorter retention period takes effect no later
-// than the normal delay from now. Its start time may have been computed with a clock that was far ahead.
+// limitRetentionDelay runs after a restore from a backup. A shorter retention period may be waiting to take effect, at
+// a time that was computed with a clock that was far ahead. This limits the remaining wait to the normal delay.
 func (s *State) limitRetentionDelay() {
 	s.cluster.Retention.From = min(s.cluster.Retention.From, s.now.Add(policy.ShorterKeepDelay))
 }

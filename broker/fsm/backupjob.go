@@ -5,9 +5,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkBackupJob lets the backup job do nothing but request and end access. The job is an auditor, and could otherwise
-// also acknowledge alerts, review access and announce drills. No check of the rules version is needed, because a policy
-// can have the job only from rules version 8.
+// checkBackupJob refuses all messages from the backup job, except those that request or end access. The job has an
+// auditor's rights, so it could otherwise acknowledge alerts, review access and announce drills.
+//
+// The check can safely run under every rules version, because no policy has a backup job before rules version 8.
 func (t *transition) checkBackupJob(kind statement.Kind) error {
 	if t.chain.Current().IsBackupJob(t.signer.Person) && kind != statement.KindRequest && kind != statement.KindEnd {
 		return broker.Refuse(broker.Denied, "backup-job-read-only")

@@ -28,9 +28,10 @@ func (s *State) FirstListed(key statement.Key) (index uint64, isListed bool) {
 	return 0, false
 }
 
-// CheckNotBlocked refuses a blocked key. It is not applied to a fully signed policy revision, because a single operator
-// could then keep the stewards from changing the policy by blocking their keys. It does apply to the signatures on a
-// proposal.
+// CheckNotBlocked returns an error if the key is blocked.
+//
+// The signatures on a proposed policy revision get this check, but those on a fully signed revision do not. Otherwise a
+// single operator could prevent all policy changes by blocking the stewards' keys.
 func (s *State) CheckNotBlocked(key statement.Key) error {
 	if b, blocked := s.blocked[key]; blocked {
 		return broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.By)
@@ -154,7 +155,8 @@ func (t *transition) checkBlockable(of statement.Person, key statement.Key) erro
 	return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), of)
 }
 
-// isWaitingKey reports whether a proposed or delayed revision lists the key for the user.
+// isWaitingKey reports whether an upcoming policy revision would give the key to the user. That revision may be waiting
+// for signatures, or for its delay to pass.
 func (t *transition) isWaitingKey(of statement.Person, key statement.Key) bool {
 	lists := func(revision statement.Proof) bool {
 		doc, err := policy.Parse(revision.Payload)

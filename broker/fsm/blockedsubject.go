@@ -13,7 +13,7 @@ import (
 
 // BlockedSubject is an SSO subject or workload identity that brokers refuse even if it has a valid ID token.
 type BlockedSubject struct {
-	Of      statement.Person     `json:"of"` // for Of, Issuer and Subject, see statement.SubjectBlock
+	Of      statement.Person     `json:"of"` // the blocked workload identity, or only a display name if Subject is set
 	Issuer  statement.IssuerName `json:"issuer,omitzero"`
 	Subject string               `json:"subject,omitzero"`
 	By      statement.Person     `json:"by"`
@@ -32,8 +32,8 @@ func blockIn(b statement.SubjectBlock, at statement.Time) BlockedSubject {
 	return BlockedSubject{Of: b.Of, Issuer: b.Issuer, Subject: b.Subject, By: b.Person, At: at, Why: b.Why}
 }
 
-// blockableAs returns the identities under which an SSO login can be blocked, regardless of its key. It returns nil if
-// s is nil.
+// blockableAs returns the identities to look up in order to tell whether an SSO login is blocked. They are the login's
+// subject at the identity provider and, for a workload, its workload identity. The result is nil if s is nil.
 func blockableAs(s *policy.SignIn) []Holder {
 	switch {
 	case s == nil:

@@ -39,7 +39,8 @@ func (t *transition) checkBlockerSubject(b BlockedSubject) error {
 	if _, isMachine := doc.Machines[b.Of]; isMachine || doc.Issuers[b.Issuer].Client == "" {
 		return broker.Refuse(broker.Denied, "blocker-workload", b.By)
 	}
-	// Look up the subject's real owner, because b.Of is only a label that the signer chooses.
+	// Look up in the policy which user has this SSO subject. The name in b.Of cannot be trusted, because the signer can
+	// put any name there.
 	owner, _ := doc.SubjectOwner(b.Issuer, b.Subject)
 	err := cmp.Or(broker.CheckBlockerTarget(doc, b.By, owner), broker.CheckBlockerTarget(doc, b.By, b.Of))
 	if _, isRepeated := t.state.blockedSubjects[b.holder()]; err != nil || isRepeated {
@@ -49,11 +50,14 @@ func (t *transition) checkBlockerSubject(b BlockedSubject) error {
 }
 
 // checkBlockerLimit refuses a block if the signer has already blocked MaxBlockedPerHour other users in the last hour.
-// It counts the existing blocks, so it needs no counter of its own. It counts users instead of keys and SSO subjects,
-// so that the limit cannot leave a user with only some of them blocked.
+// That number is computed from the existing blocks, so the state needs no counter.
+//
+// All keys and SSO subjects of one user count as a single block. Otherwise the limit could be reached halfway through
+// blocking a user.
 func (t *transition) checkBlockerLimit(next Holder) error {
 	counts := func(by statement.Person, at statement.Time) bool {
-		return by == t.signer.Person && at <= t.now && t.now < at.Add(60*60) // a restore can set the time back
+		// A block can be dated in the future if a restore has set the time back. Do not count such blocks.
+		return by == t.signer.Person && at <= t.now && t.now < at.Add(60*60)
 	}
 
 	users := map[Holder]bool{}
@@ -74,8 +78,8 @@ func (t *transition) checkBlockerLimit(next Holder) error {
 	return nil
 }
 
-// userOf returns the user whom the policy lists with the blocked subject. If there is no such user, it returns the
-// subject itself.
+// userOf returns the user in the policy to whom the blocked SSO subject belongs. If the subject belongs to no listed
+// user, it counts as a user of its own.
 func (t *transition) userOf(b BlockedSubject) Holder {
 	owner, _ := t.chain.Current().SubjectOwner(b.Issuer, b.Subject)
 	return cmp.Or(Holder(owner), b.holder())

@@ -107,9 +107,10 @@ func (s *State) deleteBreakglass(e *event.EntryReviewed) {
 	s.breakglassSums.Set(report, nil)
 }
 
-// addBreakglass stores a break-glass session until it is reviewed. A report without an account means that some of the
-// host's own records of break-glass sessions are missing. It is stored for review too, as a session that has already
-// ended.
+// addBreakglass stores a break-glass session that a host has reported, until someone reviews it.
+//
+// If report.Account is empty, the host is instead reporting a gap in its own records of break-glass sessions. That
+// needs a review too, so it is stored like a session that has already ended.
 func (s *State) addBreakglass(e *event.HostReported, report statement.Report) {
 	added := BreakglassSession{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
 		At: min(report.At, e.At)}
@@ -139,8 +140,8 @@ func (s *State) addBreakglass(e *event.HostReported, report statement.Report) {
 	s.putBreakglass(added)
 }
 
-// endBreakglass marks a break-glass session as ended. If a reused host name makes two sessions match, it picks the later
-// one.
+// endBreakglass marks a break-glass session as ended. Two sessions can have the same host name and session ID if a new
+// machine has taken over the name. In that case the later session is marked.
 func (s *State) endBreakglass(e *event.HostReported, report statement.Report) {
 	found := false
 	var last BreakglassSession
@@ -164,13 +165,14 @@ func (s *State) putBreakglass(e BreakglassSession) {
 // BreakglassSession is a break-glass or console session, opened without a grant, that has not been reviewed yet. It is read-only.
 type BreakglassSession struct {
 	Host       statement.HostName `json:"host"`
-	Session    string             `json:"session"` // the host's ID for the session, e-N
+	Session    string             `json:"session"` // the ID that the host gave to the session, such as "e-3"
 	Report     statement.Hash     `json:"report"`  // hash of the host's report, to which a review refers
 	Index      uint64             `json:"index"`   // index of the event that holds the report
-	At         statement.Time     `json:"at"`      // At is the report's time by the host's clock, capped at the time of the event.
+	At         statement.Time     `json:"at"`      // the time that the host reported, but no later than when the report was logged
 	Left       uint64             `json:"left,omitzero"`
 	Custodians []string           `json:"custodians,omitempty"` // the custodians who opened the session
-	// More counts later sessions that exceeded MaxBreakglassSessions and appear only in the audit log.
+	// More counts the host's later sessions that were not stored, because the host had reached MaxBreakglassSessions.
+	// Those sessions appear only in the audit log.
 	More int `json:"more,omitzero"`
 }
 
@@ -178,8 +180,8 @@ type BreakglassSession struct {
 // reviewed.
 const MaxBreakglassSessions = 100
 
-// MayReviewBreakglass reports whether a user may review a break-glass session. Operators and auditors may, but a custodian
-// who opened the session may only if there is no other reviewer.
+// MayReviewBreakglass reports whether a user may review a break-glass session. The user must be an operator or an
+// auditor. If they are also one of the custodians who opened the session, they may review it only if nobody else can.
 func MayReviewBreakglass(doc *policy.Document, e BreakglassSession, person statement.Person) bool {
 	var entered []statement.Person
 	for _, custodian := range e.Custodians {

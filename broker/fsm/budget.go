@@ -18,8 +18,8 @@ type usage struct {
 	Subject Holder             `json:"subject,omitzero"` // set for an SSO user whom the policy does not list
 }
 
-// usageKey identifies a usage. Each user has a single budget for a role, however they sign and whatever name their
-// identity provider gives them.
+// usageKey identifies one user's time budget for one role. The key stays the same whether the user signs with a listed
+// key or through SSO, and even if their identity provider renames them.
 type usageKey struct {
 	holder Holder
 	role   statement.RoleName
@@ -34,9 +34,9 @@ func usageKeyOf(who Signer, role statement.RoleName) usageKey {
 
 func (u *usage) key() usageKey { return usageKey{cmp.Or(u.Subject, Holder(u.Person)), u.Role} }
 
-// dropAt returns the time after which sweepUsage may delete this record. That applies only to SSO users whom the policy
-// does not list. For other users it returns Never, because dropOldUsage deletes their records whenever a revision is
-// adopted.
+// dropAt returns the time after which sweepUsage may delete this record. It returns Never unless the record belongs to
+// an SSO user whom the policy does not list. The old records of other users are deleted by dropOldUsage instead,
+// whenever a revision is adopted.
 func (u *usage) dropAt() (at statement.Time) {
 	if u.Subject == "" {
 		return broker.Never
@@ -44,7 +44,7 @@ func (u *usage) dropAt() (at statement.Time) {
 	for _, one := range u.Windows {
 		at = max(at, one.Until.Add(policy.MaxPer))
 	}
-	return at - at%3600 + 3600 // round up to the hour, so that sweepUsage runs at most hourly
+	return at - at%3600 + 3600 // round up to a full hour, so that old records are deleted in hourly batches
 }
 
 func holderOf(g broker.Grant) Signer { return Signer{g.Person, g.SignIn} }
@@ -78,8 +78,8 @@ func (s *State) Used(who Signer, role statement.RoleName, per statement.Seconds,
 	return total
 }
 
-// checkBudget refuses a request if the additional time in the last argument would take the user over the role's time
-// budget.
+// checkBudget refuses a request that would take the user over the role's time budget. The argument "more" is the amount
+// of time that is being requested.
 func (t *transition) checkBudget(who Signer, name statement.RoleName, role policy.Role,
 	more statement.Seconds) error {
 	b := role.Budget
@@ -107,9 +107,11 @@ func (t *transition) checkBudget(who Signer, name statement.RoleName, role polic
 		used.Std(), more.Std())
 }
 
-// timeOpened returns how much time in a role the current command has already granted to a user, which the state does
-// not show yet. One command can open several grants, because a new policy revision can complete the quorum of several
-// requests.
+// timeOpened returns the total length of the grants that the current command has already opened for one user and role.
+// The state does not include those grants yet.
+//
+// One command can open several grants: under a new policy revision, several pending requests may suddenly have enough
+// approvals.
 func (t *transition) timeOpened(key usageKey) statement.Seconds {
 	total := statement.Seconds(0)
 	for _, e := range t.events {

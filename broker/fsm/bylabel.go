@@ -46,7 +46,8 @@ func (s *State) NewlySelecting(name statement.HostName, revision uint64) (found 
 	return found
 }
 
-// widestGrant returns a hypothetical grant that covers every host that the request could get under the policy doc.
+// widestGrant returns a placeholder grant for testing which hosts a request may cover. It selects the hosts that the
+// request would get under the given policy if no approver narrowed them down.
 func (r *Request) widestGrant(doc *policy.Document) broker.Grant {
 	return broker.Grant{Role: r.Body.Role, Hosts: r.Body.Hosts, Labels: r.Body.Labels, Reach: doc.Roles[r.Body.Role].Hosts}
 }
@@ -68,7 +69,8 @@ func (s *State) GrantNames(g *broker.Grant, name statement.HostName) bool {
 	return g.Names(name, host.Labels)
 }
 
-// checkLabels refuses labels that no host of the role can ever have.
+// checkLabels refuses a request whose host labels contradict those of the role. An example is a request for tier=web if
+// the role covers only tier=db.
 func checkLabels(r statement.Request, role policy.Role) error {
 	if len(r.Labels) > 0 && len(role.Hosts.Labels) > 0 && !role.Hosts.MayOverlap(policy.Selector{Labels: r.Labels}) {
 		return broker.Refuse(broker.Denied, "labels-elsewhere", r.Role, labelsText(r.Labels))

@@ -7,10 +7,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// From rules version 7, each host has a "ceiling": a hard limit on the bytes that it can add to the audit log in a day,
-// even if it is compromised. When a host reaches it, brokers log a BudgetSpent event with Ceiling set, and refuse the
-// host's reports for the rest of the day without logging the refusals. Hosts of every release discard a refused report
-// and do not reuse its sequence number, so the next accepted report shows that some are missing.
+// From rules version 7, there is a hard limit on the bytes that a host can add to the audit log in a day, even if the
+// host is compromised. The code calls this limit the "ceiling".
+//
+// When a host reaches the limit, brokers log one BudgetSpent event. For the rest of the day they refuse the host's
+// reports, without logging the refusals. Hosts of every release discard a refused report and do not reuse its sequence
+// number. The gap in the numbers later shows that reports are missing.
 //
 // A few essential messages, such as the end of a grant, are still accepted. They count against an extra allowance, the
 // "reserve". Once that is used up too, the host is told to send them again later.
@@ -19,8 +21,8 @@ const (
 	// defaultCeiling is a host's daily limit in bytes if the policy gives hosts no daily budget. It allows about
 	// 500,000 sudo runs.
 	defaultCeiling = 200_000_000
-	// ceilingReserve is how many bytes of essential messages a host may send above its daily limit. It allows about
-	// 15,000 reports that a grant has ended.
+	// ceilingReserve is a host's extra daily allowance, in bytes, for essential messages after it has reached its hard
+	// limit. It is enough to report the end of about 15,000 grants.
 	ceilingReserve = 10_000_000
 )
 
@@ -49,7 +51,8 @@ func (s *State) CeilingUntil(host statement.HostName, now statement.Time) statem
 	return tomorrow
 }
 
-// checkCeiling refuses messages from a host that has reached its hard daily limit, unless they may use the reserve.
+// checkCeiling refuses messages from a host that has reached its hard daily limit on audit log bytes. Essential
+// messages are still accepted, until the extra allowance for them (ceilingReserve) is used up.
 func (t *transition) checkCeiling(b statement.Body) error {
 	who := event.Spender{Host: b.Header().Host}
 	spent := t.spentToday(who)
@@ -64,8 +67,8 @@ func (t *transition) checkCeiling(b statement.Body) error {
 			return broker.Refuse(broker.Denied, "daily-ceiling-reached", who.Host, tomorrow)
 		}
 	case statement.Enrolment:
-		// Enrolments are accepted above the limit, because a pool host may have to renew its enrolment or rejoin its
-		// pool before it can report that a grant has ended.
+		// Enrolments count as essential messages. A pool host may have to renew its enrolment or rejoin its pool before
+		// it can send other essential messages, such as the end of a grant.
 		if t.state.identities[b.Identity] != who.Host && !t.state.wasDropped(who.Host, b.Identity) {
 			return nil // a different machine that uses the same name
 		}
@@ -81,8 +84,8 @@ func (t *transition) checkCeiling(b statement.Body) error {
 // limit. Such reports use an extra allowance, ceilingReserve. New SSH host keys qualify because they are reported only
 // once, and nobody could log in if that report were lost.
 //
-// The final hash of a session recording qualifies only while half of the allowance is left. Any user can start any
-// number of recordings, and could otherwise use all of it up.
+// The report with the last hash of a session recording is accepted only while more than half of the allowance is left.
+// A user can start any number of recorded sessions, so those reports could otherwise use up the whole allowance.
 func passesCeiling(r statement.Report, spent spending) bool {
 	switch r.What {
 	case statement.GrantEnded, statement.ResidueFound, statement.HostKeysChanged:
@@ -91,7 +94,8 @@ func passesCeiling(r statement.Report, spent spending) bool {
 	return r.What.Entry() || (hasFinalHash(r) && spent.Reserve < ceilingReserve/2)
 }
 
-// hasFinalHash reports whether a report holds only hashes of recordings, and at least one recording is over.
+// hasFinalHash reports whether a batch of reports consists only of hashes of recording chunks, and includes the last
+// chunk of some session recording.
 func hasFinalHash(r statement.Report) (has bool) {
 	for _, one := range r.Each() {
 		if one.Anchor == nil {

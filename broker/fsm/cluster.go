@@ -27,7 +27,8 @@ type cluster struct {
 
 	Filling map[statement.BrokerName]statement.Time `json:"filling,omitempty"` // time of each broker's last disk warning
 
-	// Retention is how long events are kept. It is set only if a revision has shortened that time (from rules version 7).
+	// Retention tracks a delayed change in how long audit log events are kept. It is zero unless a revision has
+	// shortened that period, and always zero before rules version 7.
 	Retention policy.Retention `json:"retention,omitzero"`
 }
 
@@ -41,17 +42,20 @@ type Member struct {
 	Index    uint64               `json:"index"` // index of the BrokerAdded event
 }
 
-// RemovedDisk is a broker's disk that may never be a member again.
+// RemovedDisk records that a broker was removed from the cluster. A member is identified by its name and the ID of its
+// disk, and the broker can never rejoin with the same disk.
 type RemovedDisk struct {
 	Name statement.BrokerName `json:"name"`
 	Disk statement.Disk       `json:"disk,omitzero"` // zero means the disk that the broker was bootstrapped with
-	// By is the operator who removed the disk. It is empty if a policy revision removed the broker.
+	// By is the operator who removed the broker. It is empty if the broker was removed because a policy revision no
+	// longer lists it.
 	By    statement.Person `json:"by,omitzero"`
 	At    statement.Time   `json:"at"`
 	Index uint64           `json:"index"` // index of the event that removed the disk
 }
 
-// Membership is the status of a broker and its disk in the cluster.
+// Membership says whether a broker is a member of the cluster. The broker is identified by its name and by the ID of
+// the disk that holds its audit log.
 type Membership int
 
 // The possible values of Membership. The zero value gives no rights.
@@ -60,7 +64,7 @@ const (
 	// Listed means that the policy lists the broker, but no operator has added it to the cluster. It is either one of
 	// the cluster's original brokers, or still waiting to be added.
 	Listed
-	OtherDisk // an operator added the broker with another disk
+	OtherDisk // a broker with this name is a member, but has a different disk ID
 	Removed   // the broker was removed, and can never rejoin with this disk
 	Watching  // an operator added the broker as a non-voter
 	Voter     // an operator added the broker as a voter
@@ -93,11 +97,11 @@ func (s *State) Rules() int {
 	return s.cluster.Rules
 }
 
-// Membership returns the status of a broker with the given disk. An empty disk ID means the disk that the broker was
-// bootstrapped with.
+// Membership returns the status in the cluster of the broker with the given name and disk ID. The cluster's original
+// brokers have an empty disk ID.
 //
-// A result of Listed for that disk does not prove that the broker is one of the cluster's original members. To find
-// that out, check the policy revision with which the cluster was founded.
+// The result Listed does not prove that the broker is an original member, even with an empty disk ID. To find that out,
+// check whether the broker was in the policy revision with which the cluster was founded.
 func (s *State) Membership(name statement.BrokerName, disk statement.Disk) Membership {
 	m, member := s.member(name)
 	_, listed := s.chain.Current().Brokers[name]
@@ -133,9 +137,9 @@ func (s *State) RemovedDisk(name statement.BrokerName, disk statement.Disk) (Rem
 // RemovedDisks returns every disk that was removed, sorted by name and disk.
 func (s *State) RemovedDisks() []RemovedDisk { return slices.Clone(s.cluster.Removed) }
 
-// WithRulesOf returns the command stamped with the rules version under which s will decide it. That is the current
-// version, or the next one for an operator's message that raises it. A deployment's first command gets the newest
-// version.
+// WithRulesOf returns a copy of the command with its Rules field set, normally to the state's current rules version. An
+// operator's command to raise the version gets the new version instead. A deployment's first command gets the newest
+// version that this build knows.
 func (c Command) WithRulesOf(s *State) Command {
 	c.Rules = s.Rules()
 	switch {
@@ -150,8 +154,9 @@ func (c Command) WithRulesOf(s *State) Command {
 	return c
 }
 
-// checkRules refuses a command that was not made under the current rules version. Such a command comes from a
-// compromised leader, or was made just before the version was raised. An unknown version stops this broker.
+// checkRules refuses a command whose Rules field differs from the current rules version. Either the command was created
+// just before the version was raised, or the leader is compromised. If this build does not know the command's version,
+// the error makes the broker stop.
 func (s *State) checkRules(c Command) error {
 	inForce := s.Rules()
 	switch {
@@ -165,9 +170,10 @@ func (s *State) checkRules(c Command) error {
 	}
 }
 
-// decideCluster handles an operator's message about the cluster. If an attempt to raise the rules version is refused,
-// no event is logged. That command carries the new version number, so replicating it would stop every broker that does
-// not know that version.
+// decideCluster handles an operator's message about the cluster.
+//
+// A refused attempt to raise the rules version is not logged. To log it, the command would have to be replicated. But
+// the command carries the new version number, so it would stop every broker that does not know that version.
 func (t *transition) decideCluster(c Command) (Outcome, error) {
 	out, err := t.decideStatement(c)
 	if err != nil && t.rules > t.state.Rules() {
@@ -243,8 +249,8 @@ func (t *transition) removeBroker(b statement.Cluster, p statement.Proof) error 
 	return nil
 }
 
-// raiseRules raises the rules version by one. The command must itself be stamped with the new version, so that it stops
-// every broker that does not know that version.
+// raiseRules raises the rules version by one. The command's own Rules field must already have the new version. A broker
+// that is too old for that version then stops at this command.
 func (t *transition) raiseRules(b statement.Cluster, p statement.Proof) error {
 	switch inForce := t.state.Rules(); {
 	case b.Rules <= inForce:
@@ -342,9 +348,11 @@ func (s *State) removeDisk(r RemovedDisk) {
 		func(m Member) bool { return m.Name == r.Name && m.Disk == r.Disk })
 }
 
-// removeUnlisted permanently removes the brokers that the newly adopted policy no longer lists. If such a broker is
-// listed again later, it counts as a new broker. The function does nothing for revisions up to the one with which the
-// cluster was founded, so those may drop a broker and list it again.
+// removeUnlisted permanently removes from the cluster the brokers that the newly adopted policy no longer lists. If
+// such a broker is listed again later, it counts as a new broker.
+//
+// Revisions that already existed when the cluster was founded are ignored. In that early history, a broker may have
+// been dropped and then listed again.
 func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e *event.PolicyAdopted) {
 	if e.Revision <= s.cluster.Founding {
 		return

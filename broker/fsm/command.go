@@ -28,7 +28,7 @@ const (
 	ReportHost        CommandKind = "ReportHost"
 	ChangeCluster     CommandKind = "ChangeCluster"
 	RaiseRules        CommandKind = "RaiseRules"
-	BeginEpoch        CommandKind = "BeginEpoch" // the first command on restored disks
+	BeginEpoch        CommandKind = "BeginEpoch" // the first command after a restore from a backup
 	ChangeFactor      CommandKind = "ChangeFactor"
 	ResealFactors     CommandKind = "ResealFactors"
 	SetProviderKeys   CommandKind = "SetProviderKeys"
@@ -49,8 +49,8 @@ const (
 	Tick              CommandKind = "Tick"
 )
 
-// Command is one input to the state machine, replicated through raft. Proof holds the message that a user or host
-// signed. The leader sets At, and Checks if the role requires any.
+// Command is one input to the state machine, replicated through Raft. Most commands carry a message that a user or host
+// signed. The leader adds the current time, and also fills in Checks and all fields after it.
 type Command struct {
 	V        int                   `json:"v"`
 	At       statement.Time        `json:"at"` // the leader's clock
@@ -58,19 +58,19 @@ type Command struct {
 	Rules    int                   `json:"rules"`             // the rules version; see WithRulesOf
 	Founding uint64                `json:"founding,omitzero"` // first command only: the number of initial revisions
 	Proof    statement.Proof       `json:"proof,omitzero"`    // empty in commands that the leader creates
-	State    *StateAt              `json:"state,omitzero"`    // for Tick only, optional
-	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // set by the leader, like all fields below
-	Starts   []event.StartCheck    `json:"starts,omitempty"`  // for Tick only
-	Alert    event.GrantAlert      `json:"alert,omitzero"`    // for ActOnAlert only
-	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // for ResealFactors only
-	Silent   []event.PoolHost      `json:"silent,omitempty"`  // for DropHosts only; sorted by name
-	Keys     *policy.KeySet        `json:"keys,omitzero"`     // for SetProviderKeys only
-	Room     event.Room            `json:"room,omitzero"`     // for WarnOfDisk only
-	Refusals event.RefusalSum      `json:"refusals,omitzero"` // for SumRefusals only
+	State    *StateAt              `json:"state,omitzero"`    // Tick only: the leader's state digest, or nil
+	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // results of checks that only the leader can make
+	Starts   []event.StartCheck    `json:"starts,omitempty"`  // Tick only: the leader's checks of scheduled grants
+	Alert    event.GrantAlert      `json:"alert,omitzero"`    // ActOnAlert only: the alert that was raised
+	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // ResealFactors only: the re-encrypted TOTP seeds
+	Silent   []event.PoolHost      `json:"silent,omitempty"`  // DropHosts only: unreachable pool hosts, sorted by name
+	Keys     *policy.KeySet        `json:"keys,omitzero"`     // SetProviderKeys only: an identity provider's keys
+	Room     event.Room            `json:"room,omitzero"`     // WarnOfDisk only: when a broker's disk will be full
+	Refusals event.RefusalSum      `json:"refusals,omitzero"` // SumRefusals only: a count of unlogged refusals
 }
 
-// StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same
-// index has diverged and stops.
+// StateAt holds the hash (Digest) of the leader's state after a certain number of events (Index). If another broker has
+// a different hash after the same number of events, its state has diverged, and it stops.
 type StateAt struct {
 	Index  uint64         `json:"index"`
 	Digest statement.Hash `json:"digest"`
@@ -100,8 +100,8 @@ func CommandFor(p statement.Proof, at statement.Time) (Command, error) {
 	return c, nil
 }
 
-// CommandOf reconstructs a command from the first event that it caused, so that an auditor can replay it. Like
-// CommandFor, it sets neither Rules nor Checks.
+// CommandOf takes the first event that a command caused, and reconstructs the command so that an auditor can replay it.
+// The caller must fill in the command's Rules and Checks fields.
 func CommandOf(ev event.Event) (Command, error) {
 	at := ev.Head().At
 	if p, isSigned := event.ProofOf(ev); isSigned {
@@ -125,8 +125,9 @@ func CommandOf(ev event.Event) (Command, error) {
 	}
 }
 
-// TickAt returns the command that logs whatever has become due by the given time, such as expiries. The caller sets its
-// rules version with WithRulesOf. state may be nil.
+// TickAt returns a Tick command, which logs whatever has become due by the given time, such as expiries. If state is
+// not nil, each broker compares its own state with that digest. The caller must set the command's rules version with
+// WithRulesOf.
 func TickAt(at statement.Time, state *StateAt) Command {
 	return Command{V: CommandVersion, At: at, Kind: Tick, State: state}
 }

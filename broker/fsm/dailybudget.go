@@ -21,11 +21,12 @@ import (
 // rules version 7 on. The limit is needed because anyone with a used token can sign any number of enrolments.
 const enrolmentsBudget = 5_000_000
 
-// spending counts the bytes that one host or key has added to the audit log on the current day (by State.now).
+// spending counts the bytes that one host or key has added to the audit log today. "Today" is the UTC day of the latest
+// event.
 type spending struct {
 	Spender event.Spender `json:"spender"`
 	Bytes   int64         `json:"bytes"`
-	Told    bool          `json:"told,omitzero"`    // BudgetSpent was logged, and the budget was not raised since
+	Told    bool          `json:"told,omitzero"`    // a BudgetSpent event was logged; reset if the budget is raised
 	Capped  bool          `json:"capped,omitzero"`  // the host has reached its hard limit, and that was logged
 	Reserve int64         `json:"reserve,omitzero"` // bytes added above the hard limit; not counted in Bytes
 }
@@ -79,9 +80,12 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	return who, int64(len(p.Payload))
 }
 
-// chargeOfEnrolment returns the daily budget to which a refused enrolment is charged, and its size in bytes. That is
-// never the budget of the enrolled host, which another machine could use up by claiming the host's name. All machines
-// of a pool share one budget, because they could otherwise get a fresh budget by choosing a new name.
+// chargeOfEnrolment returns the daily budget that a refused enrolment counts against, and the enrolment's size in
+// bytes.
+//
+// That budget is separate from the enrolled host's own budget, which another machine could otherwise use up by claiming
+// the host's name. All machines of a pool share one such budget, so that they cannot get a fresh budget by choosing a
+// new name.
 func (s *State) chargeOfEnrolment(e *event.StatementRefused) (who event.Spender, bytes int64) {
 	if s.Rules() < feature.EnrolmentBudgets {
 		return who, 0
@@ -115,9 +119,9 @@ func (t *transition) spentToday(who event.Spender) spending {
 // checkDailyBudget enforces a host's two daily limits: the hard limit (see checkCeiling) and the lower daily budget.
 // The refusals are not logged.
 //
-// Over the budget, it refuses the reports that the host could send as totals instead. The error has the kind Expired,
-// which reports get in no other case. That tells the host that it is over budget, and can reuse the report's sequence
-// number.
+// Once a host is over its budget, routine reports such as logins are refused, and the host must send only their totals.
+// This is the only case in which a report gets an error of kind Expired. From that kind, the host learns that it is
+// over budget, and that it can reuse the report's sequence number.
 func (t *transition) checkDailyBudget(b statement.Body) error {
 	if err := t.checkCeiling(b); err != nil {
 		return err
@@ -140,8 +144,12 @@ type Unrecorded struct {
 // Unwrap returns the refusal.
 func (u Unrecorded) Unwrap() error { return u.error }
 
-// chargeDailyBudget applies the daily budget to a message's event. It adds BudgetSpent if the event reaches a limit,
-// and discards the event if it is a refusal over the budget. It returns the message's refusal, if any.
+// chargeDailyBudget checks the event that a message has caused against the signer's daily budget. If the event reaches
+// a limit, a BudgetSpent event is added. If the event records a refusal and the signer is already over budget, the
+// event is discarded.
+//
+// The argument is the message's refusal, or nil. It is returned as it is, or wrapped in Unrecorded if its event was
+// discarded.
 func (t *transition) chargeDailyBudget(refusal error) error {
 	if len(t.events) != 1 {
 		return refusal
@@ -179,7 +187,8 @@ func (t *transition) sumRefusals(sum event.RefusalSum) {
 	}
 }
 
-// countSpending updates the daily budgets for an event. before is the time of the previous event.
+// countSpending counts an event against the daily budgets. The argument "before" is the time of the previous event. If
+// a new day has begun since then, all budgets are reset first.
 func (s *State) countSpending(e event.Event, before statement.Time) {
 	if dayOf(before) != dayOf(s.now) {
 		s.spendings = newTable[string, spending]()
@@ -220,8 +229,9 @@ func (s *State) noteSpent(e *event.BudgetSpent) {
 	switch {
 	case e.Ceiling:
 		u.Capped = true
-	// Count only the budget itself as used. If stewards have just lowered the budget, the real count could already be
-	// above the hard limit, which is twice the budget. The host could then not even send its totals.
+	// The host has used up its budget. Set its byte count to exactly that budget, even if the real count is higher. If
+	// stewards have just lowered the budget, the real count could already exceed the hard limit, which is twice the
+	// budget. The host could then not even send totals in place of its reports.
 	case s.ceilingOf(e.Spender) > 0:
 		u.Told = true
 		u.Bytes = e.Bytes
@@ -255,8 +265,8 @@ func compareSpendings(x, y spending) int {
 	return -1
 }
 
-// dailyBudgetUsed returns the largest fraction (0 to 1) of its daily budget that any host or key has spent today. A
-// host without a budget is measured against its ceiling.
+// dailyBudgetUsed finds the host or key that is closest to using up today's budget, and returns the fraction that it
+// has used, from 0 to 1. If hosts have no budget, their hard daily limit is used instead.
 func (s *State) dailyBudgetUsed(now statement.Time) (used float64) {
 	for u := range s.spendings.values() {
 		if budget := cmp.Or(s.budgetOf(u.Spender), s.ceilingOf(u.Spender)); budget > 0 && dayOf(now) == dayOf(s.now) {

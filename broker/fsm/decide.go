@@ -106,7 +106,7 @@ type transition struct {
 	isEnded    map[*Request]bool     // requests ended by this command, which the state does not show yet
 	extensions map[string][]*Request // open requests, by the grant that they extend; see extensionsOf
 
-	recheck func(t *transition, by statement.Hash) // decides requests and grants again under a new policy
+	recheck func(t *transition, by statement.Hash) // checks open requests and grants against a newly adopted policy
 }
 
 // addEvent gives an event its index and time, and appends it to the command's events.
@@ -115,7 +115,8 @@ func (t *transition) addEvent(e event.Event) {
 	t.events = append(t.events, e)
 }
 
-// decideStatement authenticates and decides a message that a user or host signed.
+// decideStatement handles a message that a user or host signed. It authenticates the message, and then accepts or
+// refuses it.
 func (t *transition) decideStatement(c Command) (Outcome, error) {
 	o, err := statement.Open(c.Proof)
 	if err != nil {
@@ -332,8 +333,8 @@ func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err er
 	t.addEvent(event)
 }
 
-// tick compares this state with the leader's, and logs the expiries, scheduled starts and delayed revision that are
-// due.
+// tick handles the leader's periodic Tick command. It first checks that this broker's state matches the leader's. It
+// then logs whatever has become due: expiries, starts of scheduled grants, or the adoption of a delayed revision.
 func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	if leader != nil && (leader.Index > t.state.index ||
 		(leader.Index == t.state.index && leader.Digest != t.state.Digest())) {
@@ -357,8 +358,9 @@ func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	}
 
 	last := broker.GrantID("")
-	// Handle the scheduled grants whose hours the leader has checked. Skip entries that are repeated or not sorted by
-	// grant ID, so that one Tick with many grants gives the same result as one Tick for each.
+	// Start or revoke the scheduled grants for which the leader has checked the role's allowed hours. The list must be
+	// sorted by grant ID, and duplicate or misplaced entries are skipped. That way, one Tick with many grants gives the
+	// same result as a separate Tick for each grant.
 	for _, judged := range t.starts {
 		if last < judged.Grant {
 			t.startWithinHours(judged)
@@ -373,8 +375,8 @@ func (t *transition) recordDue(r *Request) {
 	switch {
 	case t.isEnded[r]:
 	case r.Grant == nil && r.ScheduledEnd != 0 && t.now > r.ScheduledEnd:
-		// The request expires before the expiry time that was signed. Include a reason, because hosts and older clients
-		// learn of such an early end only if the event has one.
+		// The requested window has passed, so the request expires before its signed expiry time. The event must have a
+		// reason, because hosts and older clients would otherwise not learn of the early end.
 		why := t.reasonFor(broker.Refuse(broker.Expired, "window-over", r.ID, r.ScheduledEnd, r.Body.Role))
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 	case r.Grant == nil:
@@ -423,8 +425,8 @@ func (t *transition) checkStart(r *Request) error {
 // startWithinHours handles a scheduled grant whose role is limited to certain hours. It starts the grant if the leader
 // found the start time to be within those hours, and revokes it otherwise.
 //
-// It skips a grant that is not yet due, has ended or has already started. It also skips a grant if the leader's result
-// is empty, because the event would then not show why the grant was started or revoked.
+// It does nothing if the grant is not yet due, has ended or has already started. It also does nothing if judged.Checks
+// holds no result for the hours, because the logged event must show why the grant was started or revoked.
 func (t *transition) startWithinHours(judged event.StartCheck) {
 	r := t.state.requests[judged.Grant.Stem()]
 	if r == nil || r.Grant == nil || !r.Waiting || r.ClosedAt != 0 || t.now < r.Grant.From || t.now >= r.Grant.Until ||

@@ -50,8 +50,8 @@ func (s *State) DigestLater() func() statement.Hash {
 
 	return func() statement.Hash {
 		for _, hash := range []laterHash{removed, breakglass, dropped, subjects, spendings} {
-			// Run these hashes even if their maps are empty and so not part of the digest. Each holds a list of changes
-			// in memory until it has run.
+			// Call each of these functions, even if its map is empty and so was left out of the digest above. Until it
+			// is called, the function keeps the map's queued changes in memory.
 			hash()
 		}
 		return digestOf(parts)

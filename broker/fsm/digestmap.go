@@ -7,14 +7,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// digestMap maintains the digest of a large map: the hash of the sorted hashes of its values. Values are hashed when a
-// digest is computed, not at each change.
+// digestMap incrementally computes a hash of a large map. It hashes each value, sorts those hashes, and hashes the
+// sorted list. A changed value is only queued, and is hashed when the next digest is computed.
 type digestMap[K comparable] struct {
-	// Mu is needed because several readers of a state may call Later at once. The lock is not held while hashing.
+	// Several readers of a state may call the Later method at once, so it takes this lock. The lock is not held while
+	// hashing.
 	mu      sync.Mutex
-	changed map[K]any       // changes since the last call of Later; a nil value is a deletion
-	newest  laterHash       // the last result of Later
-	hashes  *valueHashes[K] // used only by the functions that Later returns, which run in order
+	changed map[K]any       // values that were set since the last call of s.Later; nil marks a deleted key
+	newest  laterHash       // the function that s.Later returned most recently
+	hashes  *valueHashes[K] // needs no lock: only the functions from s.Later use it, one after the other
 }
 
 // Set records a key's new value, which must not be modified afterwards. A nil value deletes the key.
@@ -23,8 +24,8 @@ func (s *digestMap[K]) Set(key K, value any) {
 		s.changed = map[K]any{}
 	}
 	s.changed[key] = value
-	// A deletion is queued only to remove the key's old hash. If no digest has been requested yet, as during a replay
-	// of the audit log, there is no old hash, so just forget the key.
+	// A deletion is queued so that the next digest drops the key's old hash. If no digest has ever been requested, as
+	// during a replay of the audit log, there are no old hashes. The deletion then need not be queued.
 	if value == nil && s.newest == nil {
 		delete(s.changed, key)
 	}
@@ -53,13 +54,14 @@ func (s *digestMap[K]) Later() laterHash {
 	return s.newest
 }
 
-// valueHashes has the hash of each value of a map.
+// valueHashes stores a hash for each value of a map, both by key and as a sorted list.
 type valueHashes[K comparable] struct {
 	sums   map[K]statement.Hash
 	sorted sortedHashes
 }
 
-// update applies changes, and returns the hash of all values.
+// update rehashes the changed values, and drops the keys whose new value is nil. It returns the combined hash of the
+// whole map.
 func (s *valueHashes[K]) update(changed map[K]any) statement.Hash {
 	var gone, added []statement.Hash
 	for key, value := range changed {

@@ -11,22 +11,22 @@ import (
 
 // droppedHost remembers a pool host that was removed automatically, so that it can rejoin as the same host.
 type droppedHost struct {
-	Host     EnrolledHost   `json:"host"` // with Enrolment cleared
+	Host     EnrolledHost   `json:"host"` // the host's last state, without its signed enrolment message
 	Identity statement.Key  `json:"identity"`
 	Token    statement.Hash `json:"token"`
 	Index    uint64         `json:"index"` // index of the HostDropped event
 	At       statement.Time `json:"at"`
 }
 
-// Brokers remember a host that was dropped from its pool, so that it can rejoin with its old token. droppedHostKept is
-// longer than any such token can be valid. Beyond maxDroppedHosts, the oldest hosts are forgotten early, and need a new
-// token to rejoin.
+// Brokers remember a host that was dropped from its pool, so that the host can rejoin with its old token. They remember
+// it for droppedHostKept, by which time the token has certainly expired. If there are more than maxDroppedHosts such
+// hosts, the oldest are forgotten early, and need a new token to rejoin.
 const (
 	droppedHostKept = statement.MaxPoolToken + broker.MaxAhead
 	maxDroppedHosts = 10_000
 )
 
-// MaxDropsAtOnce is how many hosts one command of DropSilent may name.
+// MaxDropsAtOnce is the maximum number of hosts to pass to one call of DropSilent.
 const MaxDropsAtOnce = 1000
 
 // DropSilent returns the command that drops pool hosts that are out of contact with all brokers.

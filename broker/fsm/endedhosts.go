@@ -22,7 +22,7 @@ const endedPerPart = 256
 // All returns the hosts as a single list, sorted by name.
 func (h EndedHosts) All() []broker.EndedOn { return slices.Concat(h...) }
 
-// search returns the part and index at which a host is, or would be inserted. h must not be empty.
+// search finds a host by binary search. The host is at h[part][at], or would be inserted there. h must not be empty.
 func (h EndedHosts) search(host statement.HostName) (part, at int, found bool) {
 	part = sort.Search(len(h)-1, func(i int) bool { return h[i+1][0].Host > host })
 	at, found = slices.BinarySearchFunc(h[part], host,

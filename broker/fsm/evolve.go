@@ -163,7 +163,7 @@ func (s *State) recordRefusedCode(e *event.StatementRefused) {
 	s.recordCodeAttempt(e.Person, e.Checks.Code)
 }
 
-// putReview keeps an emergency grant until somebody has reviewed it.
+// putReview adds a new grant to the grants that await review, if its role is an emergency role.
 func (s *State) putReview(g broker.Grant) {
 	if r, filed := s.requests[g.Stem]; filed && s.chain.Current().Roles[g.Role].Emergency {
 		s.reviews[g.ID] = review{broker.Review{Grant: g.ID, Person: g.Person, Role: g.Role, At: s.now,
@@ -211,7 +211,7 @@ func (s *State) closeRequest(r *Request) {
 	s.sweepAt = min(s.sweepAt, r.dropAt())
 }
 
-// endPending ends the pending state of a request.
+// endPending moves a pending request to the given state, such as approved, denied or withdrawn.
 func (s *State) endPending(id broker.RequestID, state broker.RequestState, by statement.Person) {
 	s.changeRequest(id.Stem(), func(r *Request) {
 		s.deletePendingKey(r)
@@ -227,7 +227,8 @@ func (s *State) endPending(id broker.RequestID, state broker.RequestState, by st
 	})
 }
 
-// deletePendingKey removes r from the index that detects duplicate requests, unless a later request has taken its slot.
+// deletePendingKey removes r from s.pending, the index that detects duplicate requests. If the entry already points to
+// a later request with the same key, it stays.
 func (s *State) deletePendingKey(r *Request) {
 	if key := s.requestKeyOf(r.Body, r.Asker()); s.pending[key] == r.ID.Stem() {
 		delete(s.pending, key)
@@ -321,7 +322,7 @@ func (s *State) loadRequest(r *Request) {
 func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	next, err := extendChain(s.chain, e.Proof)
 	if err != nil {
-		return // Decide never adopts an invalid revision; keep the current policy
+		return // unreachable, because Decide has already verified the revision
 	}
 
 	before := s.chain.Current()
@@ -396,8 +397,9 @@ func (s *State) reportHost(e *event.HostReported) {
 	h.SeenAt = e.At
 	if s.Rules() >= feature.HostRevisions {
 		h.Revision = report.Policy.Revision
-		// Store the index of a key change from before rules version 7. While it is unset, LastRekey falls back to the
-		// host's latest report, so every report would look like a key change.
+		// If the host's SSH keys changed before rules version 7, RekeyedIndex was never set, so set it now. LastRekey
+		// would otherwise keep returning the index of the host's latest report, and every report would look like a key
+		// change.
 		h.RekeyedIndex = old.LastRekey()
 	}
 
@@ -441,8 +443,8 @@ func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 	s.changeRequest(id.Stem(), func(r *Request) { r.EndedOn = r.EndedOn.with(ended) })
 }
 
-// recordOutcome remembers a message's outcome, so that a retry gets the same reply. It skips hosts' messages and policy
-// revisions, whose retries are recognised from other parts of the state.
+// recordOutcome stores the reply to a signed message, so that a retry of the message gets the same reply. Nothing is
+// stored for hosts' messages and policy revisions. The state already has enough information to recognise their retries.
 func (s *State) recordOutcome(hash statement.Hash, e event.Event) {
 	switch e.(type) {
 	case *event.HostReported, *event.HostEnrolled, *event.HostRenewed, *event.PolicyAdopted, *event.RevisionProposed, *event.RevisionSigned:
@@ -466,7 +468,8 @@ func (f *firstOutcome) dropAt() statement.Time { return f.At.Add(Retention) }
 
 func (r *Request) dropAt() statement.Time { return max(r.ClosedAt, r.lastMoment()).Add(Retention) }
 
-// sweep deletes the outcomes, former hosts and closed requests whose retention is over, and schedules the next sweep.
+// sweep deletes old data from the state once its retention period is over: stored replies to messages, removed and
+// dropped hosts, and closed requests. It also sets the time of the next sweep.
 func (s *State) sweep() {
 	s.sweepAt = broker.Never
 	for hash, f := range s.outcomes {
@@ -515,7 +518,7 @@ func (s *State) deleteRequest(r *Request) {
 	}
 }
 
-// outcomeOf returns the outcome of a statement from its events.
+// outcomeOf builds the reply to a signed message, given the message's hash and the events that it caused.
 func outcomeOf(hash statement.Hash, events []event.Event) Outcome {
 	var out Outcome
 	for i, e := range events {
@@ -551,7 +554,8 @@ func outcomeOf(hash statement.Hash, events []event.Event) Outcome {
 	return out
 }
 
-// bodyOf decodes a payload whose signatures Decide has verified. A payload of another kind gives the zero body.
+// bodyOf decodes a signed message without checking its signatures, which Decide must already have done. If the message
+// is not of type B, the result is the zero value.
 func bodyOf[B statement.Body](p statement.Proof) B {
 	if known, is := statement.Remembered(p).(B); is {
 		return known

@@ -36,8 +36,10 @@ func (s *State) baseOf(r *Request) *Request {
 }
 
 // keptForExtensions returns the requests that are old enough to be deleted, but must stay because one of their
-// extensions is still in the state. The result is the same whether or not other old requests have been deleted yet.
-// Brokers therefore agree on it even if they run State.sweep at different times.
+// extensions is still in the state.
+//
+// Brokers may run State.sweep at different times, and must still agree on the result. So the result does not depend on
+// whether other old requests have been deleted yet.
 func (s *State) keptForExtensions() map[*Request]bool {
 	if s.Rules() < feature.ExtensionTracking {
 		return nil
@@ -70,9 +72,11 @@ func (s *State) keptForExtensions() map[*Request]bool {
 	return kept
 }
 
-// continuations returns the live grants under which r's access continues. If r's own grant is live, that is just r.
-// Otherwise it follows r's extensions, and their extensions, and returns the first live grant on each path. Before
-// rules version 8, extensions are not followed.
+// continuations returns the requests whose grants now provide the access that began with r. If r's own grant has not
+// ended, that is just r.
+//
+// Otherwise it follows each chain of extensions from r, and returns the first extension in the chain that has not
+// ended. Before rules version 8, extensions are not followed.
 func (t *transition) continuations(r *Request) (found []*Request) {
 	if r.live(t.now) {
 		return []*Request{r}
@@ -89,8 +93,8 @@ func (t *transition) continuations(r *Request) (found []*Request) {
 	return found
 }
 
-// checkEndable is like checkLive, but if the grant is over and one of its extensions is live, the error points to that
-// extension.
+// checkEndable refuses to return or revoke a grant that is already over. If the access continues under an extension,
+// the error tells the user to end that extension instead.
 func (t *transition) checkEndable(r *Request, how statement.How) error {
 	next := t.continuations(r)
 	if len(next) == 0 || next[0] == r {

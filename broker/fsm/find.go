@@ -17,7 +17,7 @@ func (s *State) FindRequest(prefix string) (Request, error) {
 	return s.findPrefix("request", prefix, func(*Request) bool { return true })
 }
 
-// FindGrant is FindRequest for requests that became a grant.
+// FindGrant is like FindRequest, but considers only the requests that were granted.
 func (s *State) FindGrant(prefix string) (Request, error) {
 	return s.findPrefix("grant", prefix, func(r *Request) bool { return r.Grant != nil })
 }

@@ -37,8 +37,11 @@ type EnrolledHost struct {
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
 	Rekeyed           *statement.Proof   `json:"rekeyed,omitempty"` // the latest report of changed SSH host keys
 
-	// FirstToken is the original token of a pool host that has renewed its enrolment. It stays marked as used, because
-	// it may still be readable in the instance's user data. The host creates later tokens itself.
+	// FirstToken is the hash of the token with which a pool host first enrolled. It is set once the host has renewed
+	// its enrolment.
+	//
+	// That token must stay marked as used, because others may still be able to read it from the cloud instance's user
+	// data. Later tokens have no such risk, because the host creates them itself.
 	FirstToken statement.Hash `json:"first_token,omitzero"`
 
 	Pool      statement.PoolName `json:"-"` // copied from the enrolment token
@@ -46,7 +49,7 @@ type EnrolledHost struct {
 	Addresses []string           `json:"-"` // copied from the enrolment token
 	Token     statement.Hash     `json:"-"` // hash of the token's payload
 	Identity  statement.Key      `json:"-"` // copied from the enrolment message
-	HostKeys  []statement.Key    `json:"-"` // from Rekeyed if set, otherwise from the enrolment
+	HostKeys  []statement.Key    `json:"-"` // the SSH host keys from the latest key report, or else from the enrolment
 	MachineID statement.Hash     `json:"-"` // copied from the enrolment message
 
 	TokenLabels map[string]string `json:"-"` // copied from the enrolment token
@@ -58,8 +61,9 @@ func (h *EnrolledHost) labelsUnder(doc *policy.Document) map[string]string {
 }
 
 // LastRekey returns the index of the event in which the host last reported new SSH host keys, or 0 if it never did.
-// That index was not stored before rules version 7. For such an old key change, the result is the index of the host's
-// last report before version 7.
+//
+// The exact index is unknown if the keys changed before rules version 7. The result is then an upper bound: the index
+// of the host's last report of any kind before that version.
 func (h *EnrolledHost) LastRekey() uint64 {
 	if h.Rekeyed == nil {
 		return 0

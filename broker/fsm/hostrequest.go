@@ -29,7 +29,8 @@ const (
 
 func (a Ask) open(now statement.Time) bool { return now < a.At.Add(statement.AskCodeLife) }
 
-// Ask returns the unexpired Ask with the given code. Callers must show it only to the user who owns its account.
+// Ask looks up an unexpired `pim-ssh sudo` request by its code. Callers must show the result only to the user who owns
+// the Unix account that ran the command.
 func (s *State) Ask(code statement.AskCode, now statement.Time) (Ask, bool) {
 	a, held := s.asks[code]
 	return a, held && a.open(now)

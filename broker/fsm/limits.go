@@ -13,8 +13,9 @@ import (
 // version 6 on. A limit is needed because each such request is kept until its original expiry, and is sent to its hosts
 // whenever they connect.
 //
-// MaxEndedAhead is a separate limit for requests that were scheduled more than a week ahead. Those can be kept for up
-// to a year, and must not keep the user from requesting immediate access.
+// Requests that were scheduled more than a week ahead count against MaxEndedAhead instead of MaxEnded. They can stay in
+// the state for up to a year. With a shared limit, they could keep the user from requesting immediate access for all
+// that time.
 const (
 	MaxEnded      = 2000
 	MaxEndedAhead = 200
@@ -37,7 +38,8 @@ func (k endedKey) limit() int {
 	return MaxEnded
 }
 
-// countEnded adds change (1 or -1) to the holder's count of ended requests if r was ended early. r may be nil.
+// countEnded maintains each user's count of requests that were ended early. Pass a change of 1 when r enters the state,
+// and -1 when it leaves. Nothing happens if r is nil or was not ended early.
 func (s *State) countEnded(r *Request, change int) {
 	if r == nil || r.Dossier.Ended == nil {
 		return
@@ -88,8 +90,8 @@ func (s *State) dropOldUsage() {
 	}
 }
 
-// LimitsUsed returns the used fraction (0 to 1) of each of the state's limits. For a per-user or per-host limit, it
-// returns the highest fraction.
+// LimitsUsed reports how close the state is to each of its size limits, as a fraction from 0 to 1. For a per-user or
+// per-host limit, the value is that of the user or host who is closest to the limit.
 func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 	used := map[string]float64{"open_requests": 0, "ended_requests": 0, "open_reviews": 0, "budget_windows": 0,
 		"entries": 0, "asks": 0, "policy_size": 0, "daily_budget": s.dailyBudgetUsed(now)}

@@ -34,8 +34,9 @@ func blocksPasskey(b statement.Block) bool {
 	return slices.ContainsFunc(b.Keys, statement.Key.IsPasskey)
 }
 
-// MaySeeByPasskey is MaySee for a session that a passkey signed. The mobile approval server holds that session's key,
-// so the session sees only the requests that the user made, can decide or may revoke.
+// MaySeeByPasskey is a stricter MaySee for a user who logged in with a passkey. The user sees only the requests that
+// they made, can decide or may revoke. It is stricter because the mobile approval server holds the session key, and so
+// can read whatever the user can.
 func MaySeeByPasskey(doc *policy.Document, r *Request, person statement.Person) bool {
 	return Signer{Person: person}.Owns(r.Asker()) || broker.MayRevoke(doc, person, r.Body.Role)
 }

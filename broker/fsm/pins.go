@@ -9,13 +9,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// When a revision removes an operator's key, it lists the hashes of the host enrolments and removals that the key has
-// signed. These hashes are called pins (policy.Pin), and clients trust no other message from that key. The checks in
-// this file keep the list complete, because the key could sign more messages after the list was made.
+// A policy revision that removes an operator's key also lists the host enrolments and removals that the key has signed.
+// The hashes in that list are called pins (policy.Pin). Clients trust no other message from that key.
+//
+// The operator could sign more messages between the making of the list and the adoption of the revision. The checks in
+// this file keep such messages from being left off the list.
 
-// isAboutToPin reports whether a message was signed by an operator's key that the waiting revision will remove. That
-// revision already contains the final list of the key's valid messages. A new message is not on the list, so nobody
-// would trust it once the revision takes effect.
+// isAboutToPin reports whether a message was signed with an operator's key that a delayed policy revision is about to
+// remove. That revision already lists the key's messages that will stay valid. A new message is not on the list, so
+// nobody would trust the message once the revision takes effect.
 func (s *State) isAboutToPin(signed statement.Proof) bool {
 	if s.announced == nil {
 		return false
@@ -28,9 +30,9 @@ func (s *State) isAboutToPin(signed statement.Proof) bool {
 	return isRetired
 }
 
-// pinsOfSigner looks up the key that signed a message in a revision's Pins, and returns the hashes of the messages that
-// stay valid for that key. isRetired is true if the key is listed there and the revision no longer accepts its
-// signature as an operator's.
+// pinsOfSigner finds the key that signed a message, and returns that key's entry in next.Pins: the hashes of its
+// messages that stay valid. isRetired is true if there is such an entry, and the revision no longer accepts the signer
+// as an operator.
 func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.Pin, isRetired bool) {
 	opened, err := statement.Open(signed)
 	if err != nil {
@@ -40,12 +42,12 @@ func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.
 	return pins, hasPins && !next.AcceptsOperator(opened.Signers[0])
 }
 
-// checkPins checks a revision that removes an operator's key. The revision must list (pin) each host enrolment and
-// removal that the key authorised in the last minute.
+// checkPins checks a revision that removes an operator's key. Such a revision lists the host enrolments and removals
+// from that key that stay valid. It is refused if the list misses a message from the last minute.
 //
-// Older messages are left to the steward's client, which has just checked them. Brokers must not check those: after a
-// restore their list of hosts can be out of date, and they must still accept the revisions that were signed after the
-// backup.
+// Older messages need no check here, because the steward's client has just checked them. Checking them would even do
+// harm. After a restore from a backup, the brokers' list of hosts can be out of date, yet they must accept the
+// revisions that were signed after the backup.
 func (t *transition) checkPins(next *policy.Document, hash statement.Hash) error {
 	isWaiting := t.state.announced != nil && t.state.announced.Proof.Hash() == hash
 	if t.rules < feature.OutdatedPinCheck || len(next.Pins) == 0 || isWaiting {

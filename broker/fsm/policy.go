@@ -127,8 +127,8 @@ func (t *transition) refuseSecondRevision(fork *policy.Fork, p statement.Proof) 
 	return outcomeOf(p.Hash(), t.events), refusal
 }
 
-// Forked returns the revision number for which two different policies were signed, or 0. While it is not 0, brokers
-// grant nothing. See refuseSecondRevision.
+// Forked returns the revision number for which the brokers have logged two different signed policies, or 0 if there is
+// no such conflict. Brokers grant nothing during a conflict; see refuseSecondRevision.
 func (s *State) Forked() uint64 { return s.forked }
 
 // checkVoterListed refuses a policy that lists no voting broker, because the cluster could then make no further

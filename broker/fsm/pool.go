@@ -10,11 +10,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A pool host enrols repeatedly with the same identity key, and remains the same host. It enrols with a new token so
-// that users can still verify it after the identity provider rotates its keys, and with its existing token to rejoin
-// after it was dropped.
+// A pool host can enrol several times. As long as its identity key is the same, it counts as the same host.
+//
+// The host enrols with a new token so that users can still verify the host after the identity provider rotates its
+// keys. It enrols with its existing token to rejoin the pool after being dropped.
 
-// EnrolsInPool reports whether a statement is an enrolment with the token of a pool.
+// EnrolsInPool reports whether a signed message is a host's enrolment in a pool, as opposed to an enrolment with an
+// operator's token or any other message.
 func EnrolsInPool(b statement.Body) bool {
 	e, is := b.(statement.Enrolment)
 	return is && bodyOf[statement.HostToken](e.Token).Pool != ""
@@ -80,8 +82,8 @@ func (s *State) useTokens(name statement.HostName, token, first statement.Hash) 
 	s.tokens[cmp.Or(first, token)] = name
 }
 
-// putInPool adds a host to a pool before the host is stored. It updates the pool's size, and removes the host from the
-// dropped hosts.
+// putInPool sets h.Pool, and counts the host towards that pool's size. If the host had been dropped from the pool
+// earlier, that record is deleted. Call it before storing the host.
 func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
 	if d, dropped := s.droppedHosts[h.Identity]; dropped {
 		s.forgetDropped(d)

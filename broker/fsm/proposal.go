@@ -44,8 +44,10 @@ func (s *State) Proposal(now statement.Time) (Proposal, bool) {
 }
 
 // propose handles a revision with too few signatures. It opens a proposal, or adds the signatures to the open proposal
-// for the same revision. Once there are enough signatures, it calls adoptPolicy. The unsigned parameter is the
-// ErrUnsigned error from verifying the revision.
+// for the same revision. Once there are enough signatures, it calls adoptPolicy.
+//
+// The argument "unsigned" is the error about the missing signatures. It is returned if the revision cannot become a
+// proposal.
 func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error) {
 	next, err := policy.Parse(p.Payload)
 	if err != nil || next.Revision == 1 || next.Revision != t.chain.Ref().Revision+1 {
@@ -86,9 +88,11 @@ func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error)
 	return outcomeOf(p.Hash(), t.events), nil
 }
 
-// countingSignatures returns the revision with only one signature from each steward and custodian, and the stewards in
-// the order in which they signed. A revision can carry only a limited number of signatures, and one signer with many
-// keys could otherwise use them all up. A signature by a blocked or unknown key is an error.
+// countingSignatures removes redundant signatures from a revision, keeping one for each steward and custodian. A
+// revision can carry only a limited number of signatures, so one signer with many keys could otherwise crowd out the
+// others.
+//
+// It also returns the stewards in the order in which they signed. A signature by a blocked or unknown key is an error.
 func (t *transition) countingSignatures(next *policy.Document, p statement.Proof) (statement.Proof, []statement.Person, error) {
 	counting := statement.Proof{Payload: p.Payload}
 	var stewards []statement.Person

@@ -70,8 +70,11 @@ func (s *State) keysFrom(source policy.KeySource) providerKeys {
 	return providerKeys{}
 }
 
-// setProviderKeys logs a key set if it has changed and the policy still names its URL. It expires the pending requests
-// whose ID token was signed by a withdrawn key, because approvers and hosts could no longer verify them.
+// setProviderKeys logs the keys that the leader fetched from an identity provider. It does nothing if the keys are
+// unchanged, or if the policy no longer uses their URL.
+//
+// A pending request expires if the provider has withdrawn the key that signed its SSO token, because approvers and
+// hosts could no longer verify the request.
 func (t *transition) setProviderKeys(set *policy.KeySet) error {
 	if t.rules < feature.ProviderKeys {
 		return broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
@@ -92,8 +95,8 @@ func (t *transition) setProviderKeys(set *policy.KeySet) error {
 	return nil
 }
 
-// checkStillListed refuses an ID token whose signing key is missing from its provider's key set. Tokens from other
-// providers pass.
+// checkStillListed checks an SSO token against an identity provider's new key set. It returns an error if the token
+// comes from that provider, but none of the keys signed it. Tokens from other providers are not checked.
 func (s *State) checkStillListed(set policy.KeySet, signIn statement.SignIn) error {
 	if s.chain.Current().Issuers[signIn.Issuer].KeySource() != set.From {
 		return nil
@@ -150,8 +153,10 @@ func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken
 }
 
 // providersUnder returns the identity provider keys to keep once the next revision is adopted. Keys from a URL that the
-// revision no longer names are dropped. But if a provider only has a new URL or CA, the old keys that open grants still
-// need move to its Withdrawn list. Hosts do the same.
+// revision no longer uses are dropped.
+//
+// There is one exception, which hosts make too. If a provider stays but gets a new URL or CA, existing grants may still
+// need its old keys. Those keys are kept in the provider's Withdrawn list.
 func (s *State) providersUnder(next *policy.Document) []providerKeys {
 	named := KeySources(next)
 	all := slices.DeleteFunc(slices.Clone(s.providers), func(keys providerKeys) bool { return !named[keys.Listed.From] })

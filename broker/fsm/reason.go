@@ -27,8 +27,8 @@ func (t *transition) hintFor(err error) *string {
 	return &hint
 }
 
-// codesOnly removes free text from a refusal's reason, so that only codes are logged. A reason without a code gets the
-// code "other", and a cause without a code is dropped.
+// codesOnly removes free text from the reason for a refusal, so that only error codes are logged. If the reason has no
+// code, it gets the code "other". A nested reason (r.Cause) without a code is dropped.
 func codesOnly(r broker.Reason) broker.Reason {
 	switch {
 	case r.Code == "":

@@ -33,8 +33,10 @@ func (t *transition) recheckRequests(by statement.Hash) {
 	t.recheckPools()
 }
 
-// recheckGrant revokes a live grant that the policy no longer allows. If the policy only shortens the window, the grant
-// expires earlier. A pending extension is then ended if there would be a gap between the grant and the extension.
+// recheckGrant checks a live grant against a new policy, and revokes the grant if the policy no longer allows it.
+//
+// The policy may instead just shorten the grant. If the grant then ends before a pending extension would start, that
+// extension is ended, because an extension must not leave a gap.
 func (t *transition) recheckGrant(r *Request) {
 	g, err := broker.Prove(t.chain, r.Dossier)
 	if err != nil {
@@ -60,8 +62,9 @@ func (t *transition) revokeByPolicy(r *Request, cause error, checks broker.Propo
 	})
 }
 
-// needsProposerChecks reports whether a role has conditions that only the leader can check. The requester's TOTP code
-// is not one of them, because the state remembers whether it was given.
+// needsProposerChecks reports whether granting a role depends on checks that only the Raft leader can make: of the
+// source network, the time of day, a hook, or approvers' TOTP codes. The requester's TOTP code needs no new check,
+// because the state remembers whether it was given.
 func needsProposerChecks(role policy.Role) bool {
 	return len(role.Networks) > 0 || role.Hours != nil || role.Hook != nil || role.Factors.Approve == policy.TOTP
 }
@@ -69,8 +72,9 @@ func needsProposerChecks(role policy.Role) bool {
 // recheckPending checks a pending request against the new policy. It ends the request if the policy no longer allows
 // it, and grants it if it now has enough approvals.
 //
-// It never grants a role with conditions that only the leader can check, such as networks, hours or a hook, because
-// those have not been checked under the new policy. Such a request needs one more approval, or must be made again.
+// The request stays pending if its role has conditions that only the leader can check, such as networks, hours or a
+// hook. The leader has not checked them under the new policy. To trigger that check, someone must approve the request
+// once more, or the user must request the role again.
 func (t *transition) recheckPending(r *Request, by statement.Hash) {
 	checked, err := broker.CheckDossier(t.chain, r.Dossier)
 	// End the request for good, so that undoing the revision does not bring the request back.

@@ -63,7 +63,7 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 	return nil
 }
 
-// CheckNotRemoved refuses the identity of a removed machine.
+// CheckNotRemoved returns an error if the identity key belongs to a host that an operator has removed.
 func (s *State) CheckNotRemoved(identity statement.Key) error {
 	f, was := s.removedHosts[identity]
 	if !was {
@@ -106,8 +106,10 @@ func (s *State) removeHost(e *event.HostRemoved) {
 
 	token := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](h.Enrolment).Token)
 	until := max(e.At.Add(removedHostKept), min(token.Expires, token.NotAfter))
-	// Keep the removal until every request that selects this host is over. RequestsAt looks like a simpler way to find
-	// them, but it selects different requests, and the behaviour of a released rules version must not change.
+	// Keep the removal until every request that selects this host is over.
+	//
+	// Do not simplify this loop by calling RequestsAt. That method selects different requests, and the behaviour of a
+	// released rules version must not change.
 	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) {
 		r := s.requests[stem]
 		widest := r.widestGrant(s.chain.Current())
@@ -120,7 +122,8 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	}
 
 	s.deleteHost(h)
-	// Drop the host's pim-ssh sudo requests, because another machine may reuse its name.
+	// Delete the `pim-ssh sudo` requests that came from this host. They are stored with the host's name, which another
+	// machine may now take over.
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
 
 	removed := &RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,
@@ -140,7 +143,7 @@ func (s *State) putRemovedHost(f *RemovedHost) {
 	s.sweepAt = min(s.sweepAt, f.Until)
 }
 
-// dropRemovedHosts forgets the removed hosts whose Until has passed.
+// dropRemovedHosts deletes the records of removed hosts that no longer need to be kept (see RemovedHost.Until).
 func (s *State) dropRemovedHosts() {
 	for identity, f := range s.removedHosts {
 		if s.now > f.Until {

@@ -30,8 +30,9 @@ type Request struct {
 	// ApprovedWithCode lists the decisions whose approver gave a TOTP code with the decision, or shortly before.
 	ApprovedWithCode []statement.Hash `json:"proved,omitempty"`
 	EndedOn          EndedHosts       `json:"ended_on,omitempty"` // hosts that reported the grant's end
-	// WindowOver is set if the request has the role's approvals, but brokers are still waiting for TOTP codes or a
-	// hook's extra approvals. It is when the grant would end; see updateWindowOver.
+	// WindowOver is when the request expires because the time for its grant has run out. It is set only while the
+	// request has all of the role's approvals, but brokers still wait for TOTP codes or a hook's extra approvals. See
+	// updateWindowOver.
 	WindowOver  statement.Time     `json:"over,omitzero"`
 	Alerted     []policy.AlertRule `json:"alerted,omitempty"`     // alerts whose on_alert action has been applied
 	SignIn      *policy.SignIn     `json:"sign_in,omitzero"`      // the requester's SSO login, without groups
@@ -54,9 +55,11 @@ type Issued struct {
 	Serial uint64        `json:"serial"`
 }
 
-// updateWindowOver sets WindowOver for a pending request. A grant's window is computed from the signed messages alone,
-// so it starts as soon as the role's quorum is complete. Brokers may still keep the request pending, to wait for TOTP
-// codes or a hook's extra approvals. If the window ends in the meantime, the request expires.
+// updateWindowOver sets r.WindowOver to the time at which a pending request's grant would end.
+//
+// A grant's window is computed from the signed messages alone, so its time starts to run as soon as the role's
+// approvals are complete. But brokers may keep the request pending after that, to wait for TOTP codes or a hook's extra
+// approvals. If the window ends during that wait, the request expires.
 func (s *State) updateWindowOver(r *Request) {
 	r.WindowOver = 0
 	if g, err := broker.Prove(s.chain, r.Dossier); err == nil {
@@ -112,7 +115,8 @@ func (r Request) expires() statement.Time {
 	return min(r.Deadline()+1, cmp.Or(r.WindowOver, broker.Never), cmp.Or(r.SignInsEnd, broker.Never))
 }
 
-// lastMoment returns the last moment at which the request or its grant could matter.
+// lastMoment returns the time after which the request can no longer give access anywhere. For a grant, that is the end
+// of its window, or its former end if the window was shortened. For any other request, it is the signed expiry time.
 func (r Request) lastMoment() statement.Time {
 	if r.Grant != nil {
 		return max(r.Grant.Until, r.FormerUntil)
@@ -166,7 +170,8 @@ func (t *transition) fileRequest(r statement.Request, o statement.Opened, p stat
 	return t.openGrant(checked, dossier, o.Hash)
 }
 
-// checkRequest checks a request against the limits that only brokers check, and against eligibility.
+// checkRequest checks that the user is eligible for the requested role and hosts. It also enforces the limits on
+// requests that brokers check but hosts do not.
 func (t *transition) checkRequest(a broker.SignedRequest) error {
 	role, err := broker.CheckEligible(t.chain.Current(), a)
 	if err != nil {
@@ -271,7 +276,8 @@ func (t *transition) checkOpenCount() error {
 	return nil
 }
 
-// requestKey identifies duplicate requests. No two pending requests have the same key.
+// requestKey holds the fields that make two requests duplicates of each other. At most one request with a given key can
+// be pending.
 type requestKey struct {
 	holder Holder
 	job    statement.Key

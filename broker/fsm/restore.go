@@ -10,14 +10,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Epoch describes the period since an operator restored the deployment. Requests from before the restore are void. The
-// zero Epoch is the time before any restore.
+// Epoch describes a restore of the deployment from a backup. Each restore begins a new epoch, and invalidates all
+// earlier requests. The zero value means that the deployment was never restored.
 type Epoch struct {
 	Number uint64           `json:"number"` // at least 1, and higher than that of any earlier epoch
 	Begun  statement.Time   `json:"begun"`  // when the operator signed the restore
 	Person statement.Person `json:"person"` // the operator who restored
 	Index  uint64           `json:"index"`  // index of the EpochBegun event
-	Proof  statement.Proof  `json:"proof"`  // the restore statement
+	Proof  statement.Proof  `json:"proof"`  // the operator's signed restore message
 }
 
 // Epoch returns the newest epoch; the zero Epoch when nothing was ever restored.
@@ -39,8 +39,9 @@ func (e *Epoch) matchesProof() bool {
 }
 
 // beginEpoch handles an operator's signed restore message, which is the first command after a restore from a backup.
-// The message states the length of the restored audit log. If the log has any other length, the command is refused
-// without an event, so the message cannot be used again later.
+//
+// The message states the length of the restored audit log, which keeps it from being reused once the log has grown. If
+// the length does not match, the command is refused and nothing is logged.
 //
 // The state's time is reset to the operator's clock, because a wrong clock on the brokers may be the reason for the
 // restore.
@@ -108,7 +109,9 @@ func (s *State) CheckAfterRestore(signer Signer, kind statement.Kind) error {
 	switch {
 	case s.Rules() < feature.RestoreEndsSSO || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun:
 		return nil
-	case kind == statement.KindEnrolment: // a pool host that is missing from the backup enrols again with its old token
+	// Allow old tokens in enrolments. A pool host that is missing from the backup has to enrol again, and uses its
+	// existing token for that.
+	case kind == statement.KindEnrolment:
 		return nil
 	case signer.Listed() && kind != statement.KindRequest && kind != statement.KindDecision:
 		return nil // operators must be able to finish a restore while the provider is down
@@ -116,8 +119,9 @@ func (s *State) CheckAfterRestore(signer Signer, kind statement.Kind) error {
 	return broker.Refuse(broker.Denied, "sign-in-before-restore", signer.Person, s.Epoch().Begun)
 }
 
-// beginEpoch applies a restore. The brokers that the policy lists become the founders of the restored cluster. Disks
-// that were members before can never rejoin.
+// beginEpoch updates the state after a restore from a backup. The cluster starts afresh, with the brokers in the
+// current policy as its original members. Brokers that operators had added to the old cluster can never rejoin with
+// their old disks.
 func (s *State) beginEpoch(e *event.EpochBegun) {
 	body := bodyOf[statement.Restore](e.Proof)
 	for _, m := range s.cluster.Members {
@@ -147,7 +151,7 @@ func (s *State) beginEpoch(e *event.EpochBegun) {
 	clear(s.asks)
 	s.limitUnblockTimes()
 	s.announced = nil       // drop any waiting revision: the clock that timed its delay may have been wrong
-	s.setProposalProof(nil) // the proposal may have been declined since the backup
+	s.setProposalProof(nil) // close any proposed revision: a steward may have declined it after the backup
 
 	s.raiseRules(e.Rules)
 	s.cluster.Founding = s.chain.Ref().Revision

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// review is a grant that awaits review. It stores the holder's SSO login itself, because it outlives the Request.
+// review is a grant that awaits review. It has its own copy of the holder's SSO login, because the grant's Request may
+// be deleted before anyone reviews the grant.
 type review struct {
 	broker.Review `json:",embed"`
 	SignIn        *policy.SignIn `json:"sign_in,omitzero"` // the holder's SSO login, without groups
@@ -86,8 +87,9 @@ func (t *transition) checkOpenReviews(role policy.Role) error {
 	return broker.Refuse(broker.Conflict, "reviews-too-many", open, t.signer.Person)
 }
 
-// openReviews counts a user's grants that await review, either because of an alert or because they were emergency
-// grants. The two are counted separately so that alerts cannot lock a user out of an emergency role.
+// openReviews counts a user's grants that await review. If ofAlerts is true, it counts those that need a review because
+// of an alert. Otherwise it counts emergency grants. The counts are separate so that alerts cannot use up the user's
+// limit on unreviewed emergency grants, which would lock the user out of emergency roles.
 func (s *State) openReviews(who Signer, ofAlerts bool) (open int) {
 	for _, r := range s.reviews {
 		if r.holder().Holder() == who.Holder() && (r.Alert != "") == ofAlerts {
@@ -168,8 +170,9 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 }
 
 // MayReview reports whether a user may review an emergency grant. Auditors and the role's approvers may review, but
-// nobody may review their own grant if another reviewer exists. doc must come from Document.As with the user's SSO
-// login.
+// nobody may review their own grant if another reviewer exists.
+//
+// The caller must first apply the user's SSO login to doc, with Document.As.
 func MayReview(doc *policy.Document, r broker.Review, person statement.Person) bool {
 	if doc.MayBeSameUser(person, r.Person) {
 		return isOnlyReviewer(doc, r, person)
@@ -177,7 +180,8 @@ func MayReview(doc *policy.Document, r broker.Review, person statement.Person) b
 	return isReviewer(doc, r, person)
 }
 
-// isAboutApproval reports whether the review also examines the approvers' conduct. Only auditors may do such a review.
+// isAboutApproval reports whether the review was triggered by an alert about how the grant was approved, such as a
+// suspiciously fast approval. Only auditors may do such a review, because it concerns the approvers' own conduct.
 func isAboutApproval(r broker.Review) bool {
 	return r.Alert == policy.FastApproval || r.Alert == policy.SamePair
 }
@@ -186,7 +190,8 @@ func isReviewer(doc *policy.Document, r broker.Review, person statement.Person) 
 	return doc.Auditor(person) || (!isAboutApproval(r) && doc.Decides(person, r.Role, policy.MaxWindow))
 }
 
-// isOnlyReviewer reports whether the person is an auditor who held the grant, and nobody else could review it.
+// isOnlyReviewer reports whether a user may review their own grant. They may if they are an auditor, and there is
+// nobody else who could review it.
 func isOnlyReviewer(doc *policy.Document, r broker.Review, person statement.Person) bool {
 	holder := []statement.Person{r.Person}
 	hasOtherApprover := !isAboutApproval(r) && doc.NamesOther(holder, doc.Roles[r.Role].ApproverNames())

@@ -2,8 +2,9 @@ package fsm
 
 import "pim-ssh/broker"
 
-// rules4Wordings holds the texts and hints that are logged under rules version 4, where they differ from today's. They
-// must not change, because brokers of release 0.1.0 write the same texts and auditors replay old events.
+// rules4Wordings holds the old wording of each error message and hint that has since been reworded. Under rules version
+// 4, these texts are written to the audit log. They must not change, because the events must be identical to those of
+// release 0.1.0, both in a mixed cluster and when auditors replay the log.
 var rules4Wordings = map[broker.Code]broker.Wording{
 	"approval-foreign-host": {Hint: "approve again without it"},
 	"approval-too-long": {Text: "{person} approved {approved} s, but {asked} s were asked",

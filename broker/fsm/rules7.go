@@ -7,9 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// needsRules7 reports whether a message is too new for brokers of release 0.3.0: it has a new field, or a name with a
-// dot or an escape. Before rules version 7 the cluster may include such brokers, so newer brokers must also refuse the
-// message without logging an event.
+// needsRules7 reports whether a message is too new for brokers of release 0.3.0. That is the case if it uses a newer
+// field, or a user name with a dot or an escaped character.
+//
+// Those brokers refuse such a message without logging an event. Before rules version 7 they may still be in the
+// cluster, so newer brokers must do the same.
 func needsRules7(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Report:
@@ -36,8 +38,8 @@ func hasNewName(b statement.Body) bool {
 	case statement.Drill:
 		names = append(names, b.Custodians...)
 	case statement.Report:
-		// Parse the custodians' names from the items. The Custodians method cannot be used, because it returns nothing
-		// for the report of a drill.
+		// Collect the custodians' names from the lines of a break-glass report. Calling b.Custodians() would not be
+		// enough, because it returns nothing if the report is about a drill.
 		for _, item := range b.Items {
 			if custodian, is := strings.CutPrefix(item, statement.ItemCustodian); is && b.What.Entry() {
 				name, _, _ := strings.Cut(custodian, ": ")

@@ -55,7 +55,8 @@ func (s Signer) JobKey() statement.Key {
 	return s.SignIn.Key
 }
 
-// is reports whether two signers are the same Holder and, for a workload, the same job.
+// is reports whether two signers have the same identity (see Holder). Two jobs of the same workload count as different
+// signers.
 func (s Signer) is(other Signer) bool {
 	return s.Holder() == other.Holder() && s.JobKey() == other.JobKey()
 }
@@ -100,8 +101,8 @@ func (s Signer) CheckTime(now statement.Time) error {
 	return nil
 }
 
-// Identify authenticates the signer of a new message. They need a key that the policy lists, or an unexpired SSO login
-// whose token was signed by a key that the provider still publishes.
+// Identify authenticates the signer of a new message. The signer needs either a key that the policy lists, or an
+// unexpired SSO token. A token is refused if the identity provider has withdrawn the key that signed it.
 func (s *State) Identify(o statement.Opened, now statement.Time) (Signer, error) {
 	signIn, err := broker.Identify(s.ChainForNewStatements(), o)
 	if err != nil {

@@ -59,9 +59,9 @@ type snapshot struct {
 // Frozen is a point-in-time view of a State, for a snapshot. One goroutine may encode it after the state's lock is
 // released.
 type Frozen struct {
-	form      snapshot // incomplete: Encode sorts its long lists and adds the fields below
+	form      snapshot // a partial snapshot; Encode sorts its lists, and completes it from the other fields
 	chain     policy.Chain
-	isPacked  bool // encode the chain as History instead of Policy
+	isPacked  bool // store the policy history in the compact snapshot.History, not in snapshot.Policy
 	hosts     hostTable
 	spendings table[string, spending]
 }
@@ -107,8 +107,8 @@ func (f *Frozen) Encode(to io.Writer) error {
 	return nil
 }
 
-// EncodeState encodes the state with every policy revision in full. Operators sign these bytes in the archive, so the
-// encoding must never change.
+// EncodeState encodes the state, with every policy revision written out in full instead of in compact form. The
+// encoding must never change, because operators sign these exact bytes when they archive the audit log.
 func EncodeState(s *State) ([]byte, error) {
 	var data bytes.Buffer
 	frozen := s.Freeze()
@@ -119,8 +119,8 @@ func EncodeState(s *State) ([]byte, error) {
 	return data.Bytes(), nil
 }
 
-// DecodeState reads a snapshot strictly and verifies its policy chain again. It refuses bytes that are not exactly the
-// encoding of the state that they describe. Another version is ErrUnknownVersion.
+// DecodeState decodes a snapshot, and verifies its policy history again. The snapshot must be canonical: encoding the
+// decoded state must give exactly the same bytes. For an unknown format version, it returns ErrUnknownVersion.
 func DecodeState(data []byte) (*State, error) { return decodeState(data, policy.VerifySaved) }
 
 // DecodeOwnState is like DecodeState, but for a snapshot on this broker's own disk, whose policy history the broker has

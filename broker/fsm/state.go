@@ -37,7 +37,7 @@ type State struct {
 	asks         map[statement.AskCode]Ask
 
 	announced  *Announced                           // the revision that waits for its delay, or nil
-	proposals  []Proposal                           // proposals for the next revision; only the last can be open
+	proposals  []Proposal                           // proposed next revisions; all but the last have been closed
 	breakglass map[statement.Hash]BreakglassSession // unreviewed break-glass sessions, by the hash of their report
 	blocked    map[statement.Key]broker.BlockedKey
 	providers  []providerKeys // identity providers' keys, ordered by last change; also stored in s.chain
@@ -46,20 +46,22 @@ type State struct {
 	unblockedAt     map[Holder]statement.Time // when each SSO subject was unblocked; see unblocked.go
 	spendings       table[string, spending]   // today's use of the daily budgets, by spenderKey
 
-	// What follows is derived from the above and never encoded.
-	open       map[broker.Stem]statement.Time       // requests without ClosedAt, each with its dueAt time
+	// The remaining fields are computed from the fields above, and are not stored in snapshots.
+	open       map[broker.Stem]statement.Time       // for each open request, when it next starts or expires
 	openBy     map[Holder]int                       // number of open requests of each holder
 	endedBy    map[endedKey]int                     // number of withdrawn, returned or revoked requests
 	pending    map[requestKey]broker.Stem           // pending requests, for detecting duplicates
-	byHost     map[statement.HostName][]broker.Stem // requests by each host they name, in the order filed
-	byLabel    []broker.Stem                        // requests that name labels
+	byHost     map[statement.HostName][]broker.Stem // the requests that name each host, oldest first
+	byLabel    []broker.Stem                        // the requests that select hosts by label
 	tokens     map[statement.Hash]statement.HostName
 	identities map[statement.Key]statement.HostName
 	poolSizes  map[statement.PoolName]int  // number of enrolled hosts in each pool
 	dropOrder  table[string, *droppedHost] // droppedHosts, the oldest first
 	sweepAt    statement.Time              // State.sweep has nothing to delete until after this time
 
-	usageSweepAt statement.Time // like sweepAt, but for the usage map, which is large and rarely needs a sweep
+	// State.sweepUsage has nothing to delete until after this time. The usage map has its own schedule because it is
+	// large, and rarely has anything to delete.
+	usageSweepAt statement.Time
 
 	// Each digestMap below tracks the hash of one of the maps above. Every change to requests, hosts, outcomes,
 	// factors, breakglass, removedHosts, droppedHosts, usage, blockedSubjects or spendings must call Set on the
@@ -130,7 +132,7 @@ func (s *State) Index() uint64 { return s.index }
 // Size returns the number of requests and hosts in the state, as a measure of a snapshot's cost.
 func (s *State) Size() int { return len(s.requests) + s.hosts.len() }
 
-// Now returns the time of the latest event. It goes back only when a restore begins a new epoch.
+// Now returns the time of the latest event. That time never decreases, except at a restore from a backup.
 func (s *State) Now() statement.Time { return s.now }
 
 // Due reports whether a Tick has work to do: an expiry, a scheduled start, or a revision whose delay is over.
@@ -146,7 +148,7 @@ func (s *State) Due(now statement.Time) bool {
 // Start is a scheduled grant that is due to begin, provided that its role's hours allow it.
 type Start struct {
 	Grant broker.GrantID
-	From  statement.Time // the moment at which the hours are checked
+	From  statement.Time // the grant's start time, which must be within the role's allowed hours
 	Hours policy.Hours
 }
 
@@ -154,8 +156,8 @@ type Start struct {
 // Tick.
 const maxStarts = 1000
 
-// Starts returns the due grants whose hours the leader must check before it proposes a Tick, sorted by ID. Roles
-// without hours need no such check.
+// Starts returns the scheduled grants that are due to start and whose roles are limited to certain hours, sorted by ID.
+// The leader must check those hours, and put the results in its next Tick command.
 func (s *State) Starts(now statement.Time) []Start {
 	var starts []Start
 	for stem, at := range s.open {
@@ -289,7 +291,8 @@ func (s *State) HostOf(identity statement.Key) (EnrolledHost, bool) {
 	return s.Host(s.identities[identity])
 }
 
-// outcomeBefore returns the first outcome of a statement that was decided before.
+// outcomeBefore checks whether a signed message is a retry of a message that was already handled. If so, it returns the
+// original reply or refusal, and true.
 func (s *State) outcomeBefore(o statement.Opened) (Outcome, error, bool) {
 	if first, ok := s.outcomes[o.Hash]; ok {
 		return first.Outcome, first.Refused.err(), true

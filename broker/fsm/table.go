@@ -19,7 +19,7 @@ type table[K ~string, V any] interface {
 	delete(key K)
 	// at returns a key's value, or the zero value if the key is missing.
 	at(key K) V
-	// first returns the value of the least key.
+	// first returns the value whose key sorts first.
 	first() V
 	// values iterates in the order of the keys. The table must not change meanwhile.
 	values() iter.Seq[V]
@@ -31,7 +31,9 @@ type table[K ~string, V any] interface {
 func newTable[K ~string, V any]() table[K, V] { return &treeTable[K, V]{} }
 
 type treeTable[K ~string, V any] struct {
-	copying sync.Mutex // several readers may copy at once, and a copy marks the tree's nodes as shared
+	// Cloning writes to the tree, to mark its nodes as shared. This lock is needed because several readers may clone
+	// the table at once.
+	copying sync.Mutex
 	tree    btree.Map[K, V]
 }
 

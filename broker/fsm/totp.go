@@ -16,8 +16,9 @@ func (t *transition) checkCode(kind policy.FactorKind, fresh statement.Seconds, 
 
 	f := t.state.factors[person]
 	switch {
-	// TOTP works only together with a key that the policy lists. Check that first, so that an SSO-only login cannot
-	// benefit from a code that the user recently sent with their listed key.
+	// TOTP codes are accepted only from users who sign with a key that the policy lists. This case must come first,
+	// because a later case lets a user skip the code if they sent one recently. Someone with only the user's SSO login
+	// must not benefit from that.
 	case !t.signer.Listed():
 		return broker.Refuse(broker.Denied, "code-needs-listed-key", person)
 	case f == nil || len(f.Sealed) == 0:
@@ -42,8 +43,8 @@ func (t *transition) checkCodeOf(f *factor, judged *broker.CodeCheck, wrong brok
 	return f.checkUnused(judged, wrong)
 }
 
-// checkSeed refuses a TOTP code that the leader checked against an outdated seed. The refusal is not logged, and the
-// code is checked again.
+// checkSeed refuses a TOTP code if the user's secret (seed) has changed since the leader checked the code. The error is
+// of kind Unavailable, so nothing is logged, and a retry checks the code against the new secret.
 func (t *transition) checkSeed(judged *broker.CodeCheck, sealed []byte) error {
 	if judged == nil || judged.Seed == statement.HashOf(sealed) {
 		return nil
@@ -81,9 +82,10 @@ type factor struct {
 	Recovered   uint32           `json:"recovered,omitzero"` // bit n is set if recovery code n was used
 	Failures    int              `json:"failures,omitzero"`  // wrong codes since the last right one
 	LockedUntil statement.Time   `json:"locked_until,omitzero"`
-	Proved      statement.Time   `json:"proved,omitzero"` // when a correct code was last accepted
-	// Was is the hash of Sealed before it was last re-encrypted. The leader's check of a code identifies the seed by
-	// that hash. Keeping the old hash lets a check from just before the re-encryption still count.
+	Proved      statement.Time   `json:"proved,omitzero"` // when a TOTP or recovery code from this user was last accepted
+	// Was is the hash that the encrypted seed had before it was last re-encrypted. When the leader checks a code, it
+	// records the hash of the encrypted seed that it used. The old hash is kept so that a check from just before the
+	// re-encryption is still accepted.
 	Was statement.Hash `json:"was,omitzero"`
 }
 
@@ -183,11 +185,13 @@ func (s *State) enrolFactor(e *event.FactorEnrolled) {
 	s.putFactor(f)
 }
 
-// resetFactor deletes a user's TOTP seed and their count of wrong codes.
+// resetFactor applies an operator's reset of a user's TOTP. It deletes the user's secret and their count of wrong
+// codes.
 func (s *State) resetFactor(e *event.FactorReset) { s.putFactor(&factor{Person: e.Of, At: e.At}) }
 
-// recordCodeAttempt records a successful or failed TOTP attempt. A correct code that was used before is ignored,
-// because anyone who saw the code could send it again. That must neither reset the count of failures nor add to it.
+// recordCodeAttempt records a successful or failed TOTP attempt. A replay of a correct code that was already used
+// counts as neither. Anyone who saw that code could replay it, and must not be able to reset or raise the user's count
+// of failures.
 func (s *State) recordCodeAttempt(person statement.Person, code *broker.CodeCheck) {
 	before := s.factors[person]
 	if before == nil || code == nil || (code.Right && before.used(*code)) {

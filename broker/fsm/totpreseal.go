@@ -26,8 +26,8 @@ func (s *State) SealedSeeds() iter.Seq2[statement.Person, []byte] {
 	}
 }
 
-// resealFactors logs the re-encrypted seeds that match the users' current ones. It skips a seed that was reset or
-// replaced in the meantime, so that an old seed never comes back.
+// resealFactors logs TOTP seeds that the leader has re-encrypted. It skips a user whose seed was reset or replaced
+// after the leader read it, so that an old seed never comes back.
 func (t *transition) resealFactors(seeds []event.ResealedSeed) error {
 	if t.rules < feature.TOTPReencryption {
 		return broker.Refuse(broker.Invalid, "rules-too-old", feature.TOTPReencryption)

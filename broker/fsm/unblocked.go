@@ -30,7 +30,8 @@ func (s *State) limitUnblockTimes() {
 	}
 }
 
-// checkAfterUnblock refuses a sign-in that is not newer than the last unblock of its subject or workload identity.
+// checkAfterUnblock applies to an SSO user or workload identity that was blocked and then unblocked. It refuses their
+// token unless they logged in after the unblock.
 func (s *State) checkAfterUnblock(signer Signer) error {
 	for _, holder := range blockableAs(signer.SignIn) {
 		switch at, wasBlocked := s.unblockedAt[holder]; {
@@ -44,9 +45,11 @@ func (s *State) checkAfterUnblock(signer Signer) error {
 	return nil
 }
 
-// checkSignerSubject refuses the current message if its signer's SSO subject or workload identity is blocked, or if its
-// token was issued before an unblock. The second rule does not apply to a dropped pool host that rejoins with its old
-// token, because blocking a workload identity is not meant to remove its existing hosts.
+// checkSignerSubject refuses the current message if the signer's SSO subject or workload identity is blocked. If the
+// signer has been unblocked, tokens from before the unblock are still refused.
+//
+// As an exception, a dropped pool host may rejoin with such an old token. Blocking a workload identity is not meant to
+// remove the hosts that it has already enrolled.
 func (t *transition) checkSignerSubject(body statement.Body) error {
 	if e, is := body.(statement.Enrolment); is && t.state.returnsWithItsToken(e) {
 		return t.state.checkNoSubjectBlock(t.signer)

@@ -27,7 +27,7 @@ type EarlyEnd struct {
 type UnconfirmedHost struct {
 	Name    statement.HostName
 	Listing Listing
-	SeenAt  statement.Time // time of the host's last report; zero if there is none or it is unknown
+	SeenAt  statement.Time // when the host last sent a report; zero if never or unknown
 }
 
 // Listing says whether a machine is still in the list of hosts.
@@ -40,8 +40,11 @@ const (
 	HostRemoved  Listing = "removed" // removed by an operator; brokers accept no more reports from it
 )
 
-// EarlyEndOf yields one EarlyEnd that says which hosts have confirmed the end of a grant, or nothing if the grant has
-// not ended early. Iterate after releasing the state's lock, because a label-based grant is compared with every host.
+// EarlyEndOf works out which hosts have confirmed that a grant ended early. The iterator yields one result, or none if
+// the grant has not ended early.
+//
+// The result is an iterator so that the work can be done after releasing the state's lock. A grant that selects hosts
+// by label has to be compared with every host.
 func (s *State) EarlyEndOf(r Request, now statement.Time) iter.Seq[EarlyEnd] {
 	if !r.endedEarly(now) {
 		return slices.Values([]EarlyEnd(nil))
@@ -51,9 +54,10 @@ func (s *State) EarlyEndOf(r Request, now statement.Time) iter.Seq[EarlyEnd] {
 	return func(yield func(EarlyEnd) bool) { yield(machines.earlyEnd(r, until)) }
 }
 
-// UnconfirmedEnds iterates over the grants that ended early, but that a host may still honour: the host has not
-// confirmed the end, and the original window is not over. The grants are filtered by the given function, and come
-// oldest first. Release the state's lock before iterating.
+// UnconfirmedEnds iterates over the grants that were ended early, but may still work on some host. That is possible
+// until the host confirms the end, or the grant's original window is over.
+//
+// It yields only the grants that the callback accepts, oldest first. Release the state's lock before iterating.
 func (s *State) UnconfirmedEnds(now statement.Time, wanted func(*Request) bool) iter.Seq[EarlyEnd] {
 	machines := s.machines()
 	extensions := s.extensions()
@@ -97,8 +101,8 @@ func (s *State) extensions() map[broker.GrantID][]*Request {
 	return of
 }
 
-// sessionsUntil returns when a grant's sessions end on a host that has lost contact with the brokers. That includes the
-// time of the grant's extensions, under which the sessions continue.
+// sessionsUntil returns until when a grant's sessions can run on a host that has not heard of the grant's early end.
+// That is the original end of the grant or of its last extension, because sessions continue under extensions.
 func sessionsUntil(r *Request, extensions map[broker.GrantID][]*Request) statement.Time {
 	until := r.lastMoment()
 	for _, next := range extensions[r.Grant.ID] {
@@ -123,8 +127,8 @@ func (m *machines) earlyEnd(r Request, until statement.Time) EarlyEnd {
 		count(UnconfirmedHost{h.Name, HostEnrolled, h.SeenAt}, confirmed)
 	}
 
-	// Confirmations are stored by host name. A confirmation dated after this host left came from a new host that reuses
-	// the name.
+	// This function counts a host that was removed or dropped. Confirmations are stored by host name, so ignore any
+	// from after the host left: they come from a new host with the same name.
 	former := func(host UnconfirmedHost, leftIndex uint64, leftAt statement.Time) {
 		if leftIndex > r.Index && m.formerCouldHonour(&r, host.Name) {
 			ended, reported := r.EndedOn.of(host.Name)
@@ -182,8 +186,9 @@ func couldHonour(c policy.Chain, r *Request, h *EnrolledHost) bool {
 	return broker.LastSelecting(c, r.Body.Policy.Revision, *r.Grant, h.Name, h.labelsUnder) != 0
 }
 
-// formerCouldHonour is like couldHonour, but for a removed or dropped host. Such a host's labels are known only if the
-// host was in a pool.
+// formerCouldHonour reports whether a grant may have applied to a host that has since been removed or dropped. The
+// labels of such a host are known only if it was in a pool. Any other host is assumed to have matched the grant's
+// labels.
 func (m *machines) formerCouldHonour(r *Request, name statement.HostName) bool {
 	if !r.Grant.HasOpenHosts() {
 		return slices.Contains(r.Grant.Hosts, name)

@@ -5,8 +5,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Urgency says whether brokers still accept a command in each of two emergencies. The "reserve" below is space that
-// brokers set aside for when their disks are almost full.
+// Urgency classifies commands by whether brokers still accept them in an emergency. The table shows this for the two
+// kinds of emergency. The "reserve" is disk space that brokers set aside for when their disks are almost full.
 //
 //	          disks almost full                policy expired or forked
 //	Routine   no                               no
@@ -14,14 +14,15 @@ import (
 //	Notice    while half the reserve is left   yes
 //	Urgent    yes                              yes
 //
-// Recovery exists because an admin who holds their duty through a role needs a grant even in an emergency. It covers
-// each step towards that grant: stewards renew the policy, and then the admin role is requested and approved.
+// The Recovery level exists for admins who get their rights by requesting a role, and so need a grant before they can
+// fix the emergency. It covers each step towards that grant: stewards renew the policy, and then the admin role is
+// requested and approved.
 type Urgency int
 
 // The levels of Urgency. The zero value is Routine, which is refused in every emergency. That is the safe default for
 // an unclassified command, which could lead to access.
 const (
-	Routine  Urgency = iota // could lead to access
+	Routine  Urgency = iota // an ordinary command, which could lead to someone getting access
 	Recovery                // helps an admin to get the grant that they need for Urgent commands
 	Notice                  // does not change access and may be frequent, like a host's report
 	Urgent                  // takes access away, changes the brokers, or frees disk space
@@ -41,8 +42,8 @@ func (s *State) UrgencyOf(c Command) Urgency {
 
 // urgency returns the Urgency of a kind of command. The body is needed only for requests and decisions.
 //
-// Decide uses the result to choose which signed messages to accept while the policy is expired. A change to that choice
-// changes the events, and so needs a new rules version.
+// While the policy is expired, Decide uses the result to choose which signed messages to accept. If you change which
+// messages those are, brokers will log different events, so the change needs a new rules version.
 func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
 	switch body := body.(type) {
 	case statement.Request:
@@ -66,7 +67,8 @@ func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
 		SumRefusals, RaiseRules:
 		return Notice
 	case AdoptPolicy, SetProviderKeys, ResealFactors:
-		// The last two keep SSO and TOTP working, which approvers may need in order to approve an admin role.
+		// SetProviderKeys and ResealFactors keep SSO and TOTP working. Approvers may need those to approve a request
+		// for an admin role.
 		return Recovery
 	default:
 		return Routine

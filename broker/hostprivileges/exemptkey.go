@@ -12,7 +12,8 @@ import (
 var coveredByRestrict = []string{"restrict", "pty", "port-forwarding", "agent-forwarding", "x11-forwarding", "user-rc",
 	"permitopen", "permitlisten", "tunnel", "touch-required"}
 
-// Exemption converts this authorized_keys line to an exempt_keys item with the same command and source addresses.
+// Exemption converts a line of authorized_keys to an entry for exempt_keys in host.yaml, which lets the key log in
+// without a grant. The entry keeps the line's command= and from= restrictions.
 func (k Key) Exemption(account string) (policy.ExemptKey, error) {
 	values := map[string]string{}
 	for _, option := range k.Options {

@@ -69,7 +69,8 @@ func (p Privilege) String() string {
 	return Line(what, p.Subject, detail)
 }
 
-// Item returns the privilege as an item of a report. If it is too long, the part before the dates is cut.
+// Item formats the privilege as one line of a host's report, ending in its dates. If the line would be too long, the
+// description is truncated and the dates are kept.
 func (p Privilege) Item() string {
 	dates := ""
 	switch day := p.Since.UTC().Format(time.DateOnly); {
@@ -125,8 +126,9 @@ func cutDay(line, mark string) (before string, day time.Time) {
 // to two dates in any order.
 var lastDates = regexp.MustCompile(`((` + sinceMark + `|` + seenMark + `|` + usedMark + `)\d{4}-\d\d-\d\d){1,2}$`)
 
-// Effective returns those items of a report that give access now and are not break-glass, without their dates. Brokers
-// compare them from one report to the next, and raise an alert for each new one.
+// Effective filters the lines of a host's privilege report. It drops break-glass access and privileges that enforce
+// mode has disabled, and strips the dates from the remaining lines. Brokers compare the results for consecutive
+// reports, and raise an alert for each new line.
 func Effective(items []string) []string {
 	var effective []string
 	for _, item := range items {
@@ -157,7 +159,8 @@ func WorstFirst(items []string) []string {
 	return slices.SortedStableFunc(slices.Values(items), func(a, b string) int { return rank(a) - rank(b) })
 }
 
-// Line escapes and joins the three fields of an item. Items about changes that a grant left behind use the same format.
+// Line formats one line of a host's report as "WHAT: SUBJECT: DETAIL", escaping the last two fields. The format is used
+// both for privileges and for changes that a grant left behind.
 func Line(what, subject, detail string) string {
 	return what + ": " + strings.ReplaceAll(Escape(subject), ": ", `:\x20`) + ": " + Escape(detail)
 }

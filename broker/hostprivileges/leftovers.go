@@ -6,12 +6,12 @@ import "pim-ssh/broker/statement"
 // into a report, and statement.Report.LeftBehind parses that report.
 type Residue struct {
 	Findings []string // each formatted by the Line function
-	Cleared  string   // why the grant cannot have caused the findings; empty if it may have
-	Beside   string   // other grants that may have caused the findings
+	Cleared  string   // if set, explains why the changes cannot have been made under this grant
+	Beside   string   // names other grants under which the changes may have been made
 }
 
-// Items returns the findings as report items, dropping the least serious to stay within the given limit. The limit must
-// be at least 4.
+// Items formats the changes as the lines of a report. It returns no more than the given number of lines, which must be
+// at least 4. If not all changes fit, the least serious are left out.
 func (r Residue) Items(most int) []string {
 	found := statement.Residue{Cleared: r.Cleared}
 	if r.Beside != "" {

@@ -25,7 +25,7 @@ const (
 	KindSetuid     Kind = "setuid"
 	KindCapability Kind = "capability"
 	KindAccepted   Kind = "accepted" // a doctor finding that the host's admin has marked as accepted
-	KindUnknown    Kind = "unknown"  // something could not be read, or the item has another form
+	KindUnknown    Kind = "unknown"  // the host could not read something, or a report's line could not be parsed
 
 	KindCloudAgent    Kind = "cloud agent"          // lets a cloud's API run commands as root
 	KindAcceptedAgent Kind = "accepted cloud agent" // a cloud agent that host.yaml accepts
@@ -40,12 +40,12 @@ type Privilege struct {
 	BreakGlass bool   // the privilege is part of the break-glass access that the policy sets up
 
 	Since time.Time // when the file that grants the privilege last changed; zero if unknown
-	Seen  bool      // if true, the Since field is only when the host first noticed the privilege
+	Seen  bool      // if true, p.Since is not a file's time, but when the host first noticed the privilege
 	Used  time.Time // when the account last logged in or used sudo; zero: unknown
 }
 
-// GroupPrivilege returns the Privilege for an account's membership of a group. The last argument describes what the
-// group allows.
+// GroupPrivilege returns the Privilege for an account's membership of a Unix group. The argument "means" describes what
+// the group's members can do.
 func GroupPrivilege(account, group, means string) Privilege {
 	return Privilege{Kind: KindGroup, Subject: account, Detail: group + ", " + means}
 }
@@ -73,8 +73,8 @@ func (p Privilege) RunAs() string {
 // the path, so a rule whose command contains ", in DIR/" also matches.
 func (p Privilege) MayBeIn(dir string) bool { return strings.Contains(p.Detail, inFile+dir+"/") }
 
-// KeyPrivilege returns the Privilege for a key in an account's authorized_keys file. The last argument says why the
-// account is privileged.
+// KeyPrivilege returns the Privilege for a key in an account's authorized_keys file. The argument "why" explains what
+// makes the account privileged.
 func KeyPrivilege(account, keyType, fingerprint, comment, file, why string) Privilege {
 	return Privilege{Kind: KindKey, Subject: account,
 		Detail: keyType + " " + fingerprint + " " + comment + inFile + file + "; " + why}
@@ -86,7 +86,8 @@ func (p Privilege) IsKey(fingerprint string) bool {
 	return (p.Kind == KindKey || p.Kind == KindExempt) && len(words) > 1 && words[1] == fingerprint
 }
 
-// KeyFile returns the authorized_keys file of a KeyPrivilege, or "" if truncation removed it from the item.
+// KeyFile returns the path of the authorized_keys file that was passed to KeyPrivilege. It returns "" if the path was
+// cut off to fit the privilege into a report.
 func (p Privilege) KeyFile() string {
 	at := strings.LastIndex(p.Detail, inFile)
 	if at < 0 {
@@ -106,7 +107,7 @@ type privilegeJSON struct {
 	Used    time.Time `json:"used,omitzero"`
 }
 
-// MarshalJSONTo writes the privilege without Seen.
+// MarshalJSONTo encodes the privilege as JSON. The Seen field is not included.
 func (p Privilege) MarshalJSONTo(enc *jsontext.Encoder) error {
 	what, detail := p.fields()
 	return json.MarshalEncode(enc, privilegeJSON{what, p.Subject, detail, p.Since, p.Used})

@@ -50,7 +50,8 @@ func (h Host) matchTarget(r SudoRule, run Run) Match {
 func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	rule := h.Sudo[i]
 	limits := slices.DeleteFunc(slices.Clone(rule.Limits), func(limit string) bool {
-		return rule.Users != nil && strings.HasPrefix(limit, "users ") // rule.Names checks the user list below
+		// Ignore the limit that describes the rule's list of users. The call to rule.Names below evaluates that list.
+		return rule.Users != nil && strings.HasPrefix(limit, "users ")
 	})
 	switch {
 	case len(limits) > 0:
@@ -178,7 +179,8 @@ func (h Host) values(option, unset string, run Run) []string {
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// applies reports whether a Defaults line applies to a run. An empty field of run is treated as unknown.
+// applies reports whether a Defaults line in sudoers applies to a sudo invocation. If the answer depends on a field
+// that is empty in run, the result is Maybe.
 func (h Host) applies(d SudoDefaults, run Run) Match {
 	m := Maybe
 	switch {

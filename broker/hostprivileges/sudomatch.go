@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Match is the three-valued result of matching part of sudoers. It is a bit set of the answers that sudo might give.
+// Match says whether something matches a part of sudoers: Yes, No or Maybe. It is a bit set of the answers that sudo
+// might give, so Maybe is Yes|No.
 type Match uint8
 
 // Maybe means that the answer depends on something that we cannot look up, such as a netgroup.
@@ -17,7 +18,7 @@ const (
 	Maybe = No | Yes
 )
 
-// MatchIf returns Yes or No.
+// MatchIf converts a bool to a Match.
 func MatchIf(is bool) Match {
 	if is {
 		return Yes
@@ -25,7 +26,7 @@ func MatchIf(is bool) Match {
 	return No
 }
 
-// both is the three-valued AND of a and b.
+// both is a logical AND. It returns No if either argument is No, Yes if both are Yes, and otherwise Maybe.
 func both(a, b Match) Match { return a&b&Yes | (a|b)&No }
 
 // MatchList evaluates a sudoers list as sudo does: the last matching item decides, and a leading "!" negates it.
@@ -75,7 +76,8 @@ func matchName(names []string, word string) Match {
 	return No
 }
 
-// Names reports whether the rule applies to the account on this host. The rule's Limits may still prevent a match.
+// Names reports whether the account is among the users to whom the sudoers rule applies on this host. Other
+// restrictions, in r.Limits, are not considered.
 func (r SudoRule) Names(a Account) Match {
 	if r.Elsewhere {
 		return No
@@ -90,8 +92,10 @@ func (r SudoRule) Names(a Account) Match {
 // special lists the characters that make a sudoers command a pattern.
 const special = `*?[\^`
 
-// covers compares two sudoers command patterns. It reports whether the first pattern matches all (Yes), possibly some
-// (Maybe) or none (No) of the commands that the second matches.
+// covers reports whether a command pattern from sudoers (word) matches a command, which may itself be a pattern. For
+// example, "/bin/ls" covers "/bin/ls -l".
+//
+// Yes means that every possible form of the command matches, No that none does, and Maybe that some might.
 func covers(word, command string) Match {
 	program, args, _ := strings.Cut(word, " ")
 	itsProgram, itsArgs, _ := strings.Cut(command, " ")

@@ -1,5 +1,7 @@
-// Package hoststate defines the status that a host sends every two seconds: its mode, its version and its findings.
+// Package hoststate defines the status that a host sends every two seconds: whether it is enforcing, its software
+// version, and the problems ("findings") that it has detected.
 //
-// The host's agent creates a State, brokers keep the newest one in memory, and `pim-ssh host list` shows it. Only its
-// Tally is signed. It is not written to the audit log, and no access decision depends on it. Read hoststate.go first.
+// The host's agent creates a State, brokers keep the newest State in memory, and `pim-ssh host list` shows it. A State
+// is not written to the audit log, and no access decision depends on it. It is unsigned, apart from its Tally field.
+// Read hoststate.go first.
 package hoststate

@@ -18,12 +18,12 @@ const MaxLine = 128 << 10
 type Feed struct {
 	mu      sync.Mutex // guards all fields
 	state   State
-	at      time.Time     // when state was published
+	at      time.Time     // when Publish was last called
 	changed chan struct{} // closed by the next Publish; nil if nobody is waiting
 }
 
-// Publish replaces the host's state, which causes one line to be sent to the brokers. Hosts call it at the interval
-// hoststate.Every.
+// Publish sets the host's latest status, which is then sent to the brokers. Hosts call it every two seconds
+// (hoststate.Every).
 func (f *Feed) Publish(state State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -17,14 +17,16 @@ type State struct {
 	Mode          statement.Mode `json:"mode"`
 	Version       string         `json:"version"`        // pim-hostd's version
 	PolicyVersion int            `json:"policy_version"` // the newest policy format version that the host can read
-	// Checking means that Findings may be incomplete, because the host's doctor has not run yet or a revision is being
-	// applied.
+	// Checking is true if the list of findings may be incomplete. Either the host has not run the checks of `pim-hostd
+	// doctor` yet, or it is still applying a policy revision.
 	Checking bool `json:"checking,omitzero"`
 	// Findings lists the host's problems. Those that block access come first.
 	Findings []Finding `json:"conditions,omitempty"`
 	More     int       `json:"more,omitzero"` // how many findings were left out
 
-	Tally *statement.Proof `json:"tally,omitzero" since:"7"` // a signed Tally; hosts up to 0.3.0 send none
+	// Tally is the host's signed message about how many reports it has sent; see the Tally type. Hosts up to release
+	// 0.3.0 do not send it.
+	Tally *statement.Proof `json:"tally,omitzero" since:"7"`
 
 	// Reaches lists the brokers that answered the host's last doctor check. Hosts up to 0.4.0 do not send it.
 	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
@@ -48,8 +50,9 @@ type Finding struct {
 	// WayPast marks a finding that reveals how to get privileges without a grant, so not every user may see it.
 	WayPast bool `json:"way_past,omitzero"`
 
-	// Issuer is set if the problem is that the host cannot fetch this identity provider's keys. Such a finding leaves
-	// the Refuses field empty, because at worst it delays the grants that use this provider.
+	// Issuer names an identity provider if the problem is that the host cannot fetch that provider's keys. This does
+	// not count as blocking access, so the Refuses field stays empty. At worst, grants that depend on the provider are
+	// delayed.
 	Issuer statement.IssuerName `json:"issuer,omitzero"`
 }
 
@@ -129,7 +132,7 @@ func (s State) Refusal() (Finding, bool) {
 	return Finding{}, false
 }
 
-// Granting reports whether the host would currently honour a grant for any of the roles that select it.
+// Granting reports whether the host is in enforce mode and has no problem that blocks access for any role.
 func (s State) Granting() bool {
 	_, refuses := s.Refusal()
 	return s.Mode == statement.Enforcing && !refuses

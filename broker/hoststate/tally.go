@@ -16,9 +16,12 @@ import (
 type Tally struct {
 	// At is the last time when the host had no unsent reports. It is zero if that has not happened since the agent
 	// started.
-	At      statement.Time `json:"at,omitzero"`
-	Last    uint64         `json:"last,omitzero"`    // sequence number of the last report before At, even if that report was lost
-	Backlog bool           `json:"backlog,omitzero"` // the host has had unsent reports ever since At
+	At statement.Time `json:"at,omitzero"`
+	// Last is the sequence number of the host's last report before the time in the At field, even if that report was
+	// lost.
+	Last uint64 `json:"last,omitzero"`
+	// Backlog is true if the host has had unsent reports ever since the time in the At field.
+	Backlog bool `json:"backlog,omitzero"`
 }
 
 // TallyEvery is how often a host with no unsent reports signs a new Tally.

@@ -20,9 +20,9 @@ const (
 	OutsideGrant   verdict.Code = "outside-grant"   // a host reports sessions of a grant that did not cover it
 	Unconfirmed    verdict.Code = "unconfirmed"     // brokers could have made up a host's enrolment
 	ReportsMissing verdict.Code = "reports-missing" // whole sessions may be missing
-	Summed         verdict.Code = "summed"          // a host sent totals instead of reports
+	Summed         verdict.Code = "summed"          // a host sent only counts of its sessions, not a report of each
 	Running        verdict.Code = "running"         // a host has not reported the end yet, but is not overdue
-	HostsUnknown   verdict.Code = "hosts-unknown"   // labels may select hosts whose reports were not read
+	HostsUnknown   verdict.Code = "hosts-unknown"   // the grant's labels may match hosts that were not audited
 )
 
 // Account is the result of auditing one grant or break-glass session: what hosts have reported about it, and what is
@@ -39,15 +39,16 @@ type Account struct {
 	gaps      []Gap
 }
 
-// Reporter is a machine that could have honoured a grant, or on which a break-glass session took place.
+// Reporter is a machine whose reports an audit examined. Either the audited grant was valid on the machine, or the
+// audited break-glass session took place there.
 type Reporter struct {
 	Host    Host
 	Retired statement.Time // when the host was removed or its name reused; zero if never
 	Last    uint64         // the last sequence number that was checked for gaps
 
-	// Reports holds the host's reports about the audited grant or break-glass session, sorted by sequence number. It
-	// includes any other report that has the same session ID as one of those. For a break-glass session, it also
-	// includes the reports of all recordings that belong to no grant.
+	// Reports holds the host's reports about the audited grant or break-glass session, sorted by sequence number. If
+	// one of them is about a session, all other reports about that session are included too. A break-glass audit also
+	// includes the reports about every session recording that belongs to no grant.
 	Reports []Report
 }
 
@@ -59,11 +60,11 @@ type Gap struct {
 
 // Account audits a grant: it checks that none of the hosts' reports about the grant is missing.
 //
-// Every host on which the grant was valid must have shown that it has finished reporting. It does so by reporting the
-// end of the grant, or by reporting a later event after it has sent all earlier reports. The host's sequence numbers
-// must have no gaps between its last report before the grant and that final report.
+// Every host on which the grant was valid must show that it has nothing more to report. The host does so by reporting
+// the end of the grant, or by reporting a later event after it has sent all earlier reports. There must also be no gap
+// in the host's sequence numbers, from its last report before the grant up to that final report.
 //
-// If the last argument names a host, only that host is checked.
+// If the argument "only" is not empty, the audit is limited to that host.
 func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Account {
 	a := Account{id: string(g.Body().ID), grant: &g, from: g.from, until: g.until, now: now}
 	if len(g.proofs) == 0 {
@@ -120,7 +121,8 @@ func (f *Fleet) BreakglassAccount(host statement.HostName, session string, now s
 	return a
 }
 
-// addHost checks every machine that has had the given host name, and adds their reports and gaps to the Account.
+// addHost audits every machine that has had the given host name. It adds their reports to the audit result a, and notes
+// any reports that are missing.
 func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel bool) {
 	isAccountedFor := !isNamed
 	isConcerned := isNamed
@@ -169,8 +171,8 @@ func (a *Account) ownReports(m *machine) []int {
 	return slices.DeleteFunc(slices.Clone(m.index[topic{session: a.breakglass}]), func(i int) bool { return !a.isAbout(&m.reports[i].body) })
 }
 
-// relatedReports returns the value for Reporter.Reports: the reports at the given indexes, plus other reports about the
-// same sessions.
+// relatedReports takes the indexes in m.reports of the reports about the audited access. It returns those reports, plus
+// any others about the same sessions; see Reporter.Reports.
 func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
 	topics := map[topic]bool{{isBreakglassAnchor: a.grant == nil}: true}
 	for _, i := range own {
@@ -205,9 +207,11 @@ func (a *Account) checkCovers(m *machine, retired statement.Time) error {
 	return a.grant.CheckHost(m.host)
 }
 
-// checkNumbers looks for gaps in the sequence numbers of a machine's reports, because brokers that hide a whole session
-// leave such a gap. It checks from the last report before the access to the first report that shows the access has
-// ended, and returns the last number checked.
+// checkNumbers looks for gaps in the sequence numbers of a machine's reports. If brokers hid a whole session, they
+// would leave such a gap.
+//
+// The check runs from the last report before the audited access began, to the first report which shows that the access
+// is over. The result is the last sequence number that was checked.
 func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	name := m.host.Name()
 	first, last, closing := a.span(m, own)
@@ -251,8 +255,8 @@ func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	return sequence
 }
 
-// DescribeHole returns the message for a gap in the sequence numbers of a host's reports. The start time is zero if it
-// is unknown.
+// DescribeHole returns a message for the user which says that some of a host's reports from the given period are
+// missing. The period's start (from) is zero if it is unknown.
 func DescribeHole(host statement.HostName, skipped uint64, from, until statement.Time) string {
 	when := "before " + until.String()
 	if from != 0 {
@@ -265,9 +269,9 @@ func DescribeHole(host statement.HostName, skipped uint64, from, until statement
 	return fmt.Sprintf("the audit log lacks %d of the reports of %s (%s): whole sessions may be missing", skipped, host, when)
 }
 
-// span returns the range m.reports[first:last] that covers the audited grant or break-glass session. The sequence
-// numbers in this range must have no gaps. The Closing tells whether the host has sent its final report about that
-// access.
+// span returns the range m.reports[first:last] that covers the audited grant or break-glass session. The caller checks
+// that range for missing sequence numbers. The result c tells whether the host has finished reporting on the grant or
+// session.
 func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	c = NewClosing(a.id, a.until)
 	c.breakglass = a.breakglass
@@ -276,15 +280,16 @@ func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 
 	lastOwn := -1
 	for _, i := range own {
-		// Find the last report that shows the access in use. Ignore reports of refused sessions and of changes left
-		// behind, because those can arrive long after the grant has ended.
+		// The range must reach the last report of activity under the grant or break-glass session. Reports of refused
+		// sessions and of changes left behind do not count, because they can arrive long after the grant has ended.
 		if what := m.reports[i].body.What; what != statement.ResidueFound && what != statement.SessionRefused {
 			lastOwn = i
 		}
 	}
 
-	// The loop moves the start of the range past reports from before the grant, but only until the grant has begun.
-	// After that, an earlier date just means that the host's clock was set back.
+	// Extend the range until the host has finished reporting. Along the way, drop reports from before the grant off the
+	// start of the range. Stop dropping them once a report shows that the grant has begun: from then on, an earlier
+	// date just means that the host's clock was set back.
 	hasBegun := false
 	for last = first; last < len(m.reports) && (last <= lastOwn || !c.IsClosed()); last++ {
 		r := &m.reports[last].body
@@ -316,7 +321,9 @@ func (a *Account) firstSinceStart(m *machine, own []int) int {
 	if len(own) > 0 {
 		at = min(at, own[0])
 	}
-	for at > 0 && m.reports[at-1].body.Created >= a.from { // the host's clock was set back
+	// If the host's clock was ever set back, the reports are not sorted by time, and the binary search may have landed
+	// too late.
+	for at > 0 && m.reports[at-1].body.Created >= a.from {
 		at--
 	}
 	return at

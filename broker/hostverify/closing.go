@@ -15,10 +15,10 @@ type Closing struct {
 	grant      string
 	breakglass string // ID of a break-glass session; if set, grant is ignored
 	until      statement.Time
-	hasSudo    bool // the grant allows sudo; otherwise sudo runs in its sessions belong to another grant
+	hasSudo    bool // the grant allows sudo; if not, any use of sudo in its sessions is under another grant
 
 	isEnded     bool
-	isBehind    bool // the host sent the grant's end out of order, and still has older reports to send
+	isBehind    bool // the host reported the grant's end ahead of older reports, which are still to come
 	hasSessions bool
 
 	// Pending sudo runs are tracked because hosts up to 0.3.0 can report the end of a grant before they report its last
@@ -32,7 +32,8 @@ type sudoRun struct {
 	began   statement.Time
 }
 
-// NewClosing returns the Closing for a grant that ends at the given time, including its extensions.
+// NewClosing returns a Closing that tracks a host's reports about one grant. The given time is the end of the grant or,
+// if the grant was extended, the end of its last extension.
 func NewClosing(grant string, until statement.Time) *Closing {
 	return &Closing{grant: grant, until: until, hasSudo: true}
 }
@@ -51,8 +52,8 @@ func (c *Closing) See(r *statement.Report) {
 	case isEnd:
 		c.isEnded = true
 		c.isBehind = false
-	// The host still has older reports to send. Do not take a report from after the window as proof that it has
-	// finished, because that report may have been sent out of order too.
+	// The host still has older reports to send, so skip the next case. A report from after the grant's window would not
+	// prove that the host has finished, because that report may also have overtaken the older reports.
 	case c.isBehind:
 	case isAbout && r.What == statement.HostLeft, c.isAfterWindow(r):
 		c.isEnded = true
@@ -70,7 +71,7 @@ func (c *Closing) See(r *statement.Report) {
 	}
 }
 
-// IsClosed reports whether the host has nothing more to send about the sessions.
+// IsClosed reports whether the host has sent all its reports about the grant or break-glass session.
 func (c *Closing) IsClosed() bool { return c.isEnded && len(c.runs) == 0 }
 
 // isAfterWindow reports whether a report is late enough to imply that the grant has ended on the host.
@@ -85,7 +86,7 @@ func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 	case r.What == statement.CommandRan && r.Session != "":
 		// Match by session ID alone, because hosts up to 0.3.0 may report the command under a different grant.
 		c.runs = slices.DeleteFunc(c.runs, func(run sudoRun) bool { return run.session == r.Session })
-	case isAbout && r.What == statement.CommandRan: // the agent was restarted, and no longer knew the session
+	case isAbout && r.What == statement.CommandRan: // the command has no session ID, because the host's agent restarted
 		if i := c.nearestRun(r.At); i >= 0 {
 			c.runs = slices.Delete(c.runs, i, i+1)
 		}
@@ -94,10 +95,12 @@ func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 	}
 }
 
-// nearestRun finds the sudo run for a command that was reported without a session ID, as happens after the agent
-// restarts. It returns the index of the run that began closest to the given time, or -1 if none is within commandDelay.
-// On a tie it picks the earlier run: the later run may have begun after the restart, and its command would then have a
-// session ID.
+// nearestRun matches a reported command to a pending sudo run by time. That is needed if the report has no session ID,
+// as happens after the agent restarts. The result is the index in c.runs of the run that began closest to the given
+// time, or -1 if none is within commandDelay.
+//
+// On a tie, the earlier run wins. The later run may have begun after the restart, in which case its command would have
+// a session ID.
 func (c *Closing) nearestRun(at statement.Time) int {
 	nearest := -1
 	least := statement.Time(commandDelay)

@@ -17,8 +17,10 @@ type Fleet struct {
 	hasAllHosts bool
 	machines    map[statement.HostName][]*machine // the machines that have had each name, oldest first
 	terms       map[statement.HostName]Machines
-	vouched     map[statement.HostName]Machines        // machines confirmed by the caller or by a signed removal; unordered
-	reporters   map[string]map[statement.HostName]bool // for each grant, the hosts that reported on it
+	// The machines that are known to be genuine, in no particular order. Either the caller has verified them before, or
+	// an operator has signed their removal.
+	vouched   map[statement.HostName]Machines
+	reporters map[string]map[statement.HostName]bool // for each grant, the hosts that reported on it
 }
 
 // machine is one identity that was enrolled under a host's name.
@@ -32,8 +34,8 @@ type machine struct {
 // topic is a key by which reports are indexed. Exactly one field is set.
 type topic struct {
 	grant              string
-	session            string // a session ID, regardless of its grant
-	isBreakglassAnchor bool   // selects the reports of recordings that belong to no grant, as in break-glass
+	session            string // selects the reports with this session ID, whichever grant they name
+	isBreakglassAnchor bool   // selects the reports about session recordings without a grant (break-glass)
 }
 
 // indexFrom adds m.reports[first:] to the index.
@@ -48,9 +50,10 @@ func (m *machine) indexFrom(first int) {
 	}
 }
 
-// NewFleet returns an empty fleet. The known parameter lists the enrolments that the caller has verified before.
-// hasAllHosts says that the caller will add every host that a grant's labels may select, not just the hosts known to be
-// involved.
+// NewFleet returns an empty fleet. The argument "known" lists the enrolments that the caller has verified before.
+//
+// Pass true for hasAllHosts if every host that could match a grant's labels will be added to the fleet. Pass false if
+// only the hosts that are known to be involved will be added.
 func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 	f := &Fleet{trust: t, hasAllHosts: hasAllHosts, machines: map[statement.HostName][]*machine{},
 		vouched:   map[statement.HostName]Machines{},
@@ -64,9 +67,9 @@ func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 // AddRemoval adds an operator's removal of a host. It ignores a removal that is forged, or that a former operator may
 // have signed after leaving.
 //
-// A valid removal also counts as proof that the machine was genuine. There may be no other proof: when an operator
-// leaves, stewards confirm that operator's enrolments (see policy.Pin), but not those of hosts that were already
-// removed.
+// A valid removal also proves that the machine was genuine, and may be the only proof left. When an operator leaves,
+// stewards confirm the hosts that this operator enrolled (see policy.Pin). But they do not confirm hosts that have
+// already been removed.
 func (f *Fleet) AddRemoval(p statement.Proof) {
 	r, err := VerifyRemoval(f.trust.Chain, p)
 	if err == nil && f.trust.whenLogged(p).BackingOfSigner(p, r.signer, r.body.Policy.Revision) == policy.Backed {
@@ -107,8 +110,8 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 // AddDrop records that brokers dropped a host from its pool. The host got no grants until it enrolled again, so audits
 // expect no reports from it for that time.
 //
-// Nobody signs a drop, so this takes the brokers' word. The alternative would be to expect every instance that ever
-// left a pool to report on every later grant.
+// Nobody signs a drop, so the brokers have to be trusted on this point. Otherwise an audit would expect reports on
+// every later grant from every instance that has ever left a pool.
 func (f *Fleet) AddDrop(name statement.HostName, identity statement.Key, at statement.Time) {
 	f.terms[name].Drop(identity, at)
 }

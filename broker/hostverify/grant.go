@@ -11,12 +11,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Grant is a grant whose signed messages were valid under some policy revision, even if they are not under the current
-// one.
+// Grant is a grant that was verified for an audit. Some policy revision allowed it, but the current revision may not.
 type Grant struct {
 	trust Trust
-	// The versions of this grant. The first is computed under the oldest policy revision that allows the grant. If the
-	// brokers logged a different but valid version, AsOpened appends it.
+	// The same signed messages can give different grants under different policy revisions. proofs[0] is the grant under
+	// the oldest revision that allows it. If the brokers logged a different but valid version, Grant.AsOpened appends
+	// that version.
 	proofs      []proof
 	revisions   Revisions
 	continued   []broker.GrantID // the grant and its extensions
@@ -37,8 +37,9 @@ var errNoGrant = errors.New("no grant was proved")
 // allows the grant. That gives the longest window, because later revisions can only shorten it. Every approval must
 // also pass CheckApprovals.
 //
-// Users' SSO tokens may be verified with identity provider keys that come from the brokers' audit log. False keys there
-// could not have led to access, because hosts fetch the provider's keys themselves before they start a session.
+// To verify users' SSO tokens, it may use the identity provider keys that the brokers wrote to the audit log. That is
+// safe even if the brokers logged false keys. Hosts fetch the provider's keys themselves, so a forged token could not
+// have opened a session.
 func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
 	d.Ended = nil
 	p, err := t.firstProof(d, func(broker.Grant) bool { return true })
@@ -53,8 +54,8 @@ func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
 	return g, nil
 }
 
-// firstProof finds the oldest revision under which the signed messages prove a grant that the fits callback accepts,
-// and returns that proof.
+// firstProof computes the grant from its signed messages under each policy revision since the request, oldest first. It
+// returns the first valid result for which the callback returns true.
 func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof, error) {
 	request, _, first := broker.OpenStatement[statement.Request](t.Chain, d.Request)
 	if first != nil {
@@ -70,8 +71,8 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 		if err == nil {
 			err = errors.New("they prove a different user, role, hosts, accounts or time window")
 		}
-		// Keep the first error, unless it is Unavailable. That error only means that an approval refers to a newer
-		// revision than the one being tried, so a later error says more.
+		// Report the error from the oldest revision, unless its kind is Unavailable. That kind only means that an
+		// approval refers to a newer revision than was tried, so the error from a later revision is more useful.
 		if first == nil || broker.KindOf(first) == broker.Unavailable {
 			first = err
 		}
@@ -112,9 +113,9 @@ func CheckApprovals(t Trust, d broker.Dossier) error {
 	return nil
 }
 
-// AsOpened takes the grant as the brokers logged it, and checks that g's signed messages prove that version too. The
-// two can differ legitimately: brokers may have used a later policy revision, or have dropped the approval of a blocked
-// user.
+// AsOpened compares g with the grant that the brokers logged in their GrantOpened event. The two can differ
+// legitimately, because brokers may have used a later policy revision, or have dropped the approval of a blocked user.
+// AsOpened fails unless g's signed messages also prove the logged version.
 //
 // The result covers the hosts and times of both versions, so brokers cannot hide activity by logging a narrower grant.
 func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
@@ -158,8 +159,9 @@ func givesSame(a, b broker.Grant) bool {
 		a.Reach.Any == b.Reach.Any && slices.Equal(a.Reach.Names, b.Reach.Names) && maps.Equal(a.Reach.Labels, b.Reach.Labels)
 }
 
-// ExtendedBy returns g with a longer window if the given grant extends g, directly or through other extensions.
-// Sessions continue under an extension.
+// ExtendedBy checks whether next is an extension of g, or of an extension that was passed in earlier. If so, it returns
+// g with its window lengthened to the end of next, because g's sessions can run until then. Otherwise it returns g
+// unchanged.
 func (g Grant) ExtendedBy(next Grant) Grant {
 	if n := next.Body(); n.Person == g.Body().Person && slices.Contains(g.continued, n.Extends) {
 		g.continued = append(slices.Clip(g.continued), n.ID)
@@ -175,10 +177,10 @@ func (g Grant) last() (p proof) {
 	return p
 }
 
-// Body returns the proved grant. After AsOpened, it is the version that the brokers logged.
+// Body returns the verified broker.Grant. If g came from AsOpened, that is the version that the brokers logged.
 func (g Grant) Body() broker.Grant { return g.last().grant }
 
-// Dossier returns the signed messages that prove Body.
+// Dossier returns the signed messages from which g.Body() was computed.
 func (g Grant) Dossier() broker.Dossier { return g.last().dossier }
 
 // Chain returns the policy history up to the revision under which g.Body() was computed.
@@ -187,7 +189,8 @@ func (g Grant) Chain() policy.Chain { return g.last().chain }
 // Window returns the time in which the grant's sessions may have run, including its extensions.
 func (g Grant) Window() (from, until statement.Time) { return g.from, g.until }
 
-// hosts returns the hosts that the grant names, and whether labels select others.
+// hosts returns the hosts that the grant lists by name. isByLabel is true if the grant can also cover unlisted hosts,
+// through their labels.
 func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
 	for _, p := range g.proofs {
 		named = append(named, p.grant.Hosts...)
@@ -196,7 +199,7 @@ func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
 	return named, isByLabel
 }
 
-// Revisions are the policy revisions under which a host may have honoured a grant.
+// Revisions is the range of policy revisions that a host may have been using while a grant was valid.
 type Revisions struct {
 	Requested uint64 // the revision that the request refers to
 	Last      uint64

@@ -17,9 +17,9 @@ type Machines []Term
 type Term struct {
 	Identity    statement.Key
 	Token       statement.HostToken
-	From, Until statement.Time // Until is broker.Never while the term lasts
-	IsDropped   bool           // the term ended because brokers dropped the machine from its pool
-	Removed     statement.Time // zero unless an operator removed the machine, which may be after Until
+	From, Until statement.Time // the period; it ends at broker.Never if the machine still has the name
+	IsDropped   bool           // the period ended because brokers dropped the machine from its pool
+	Removed     statement.Time // when an operator removed the machine, or zero; can be after the period ended
 }
 
 // Enrol records that a machine took the host name, unless the machine has it already. Like append, it returns the
@@ -54,7 +54,8 @@ func (all Machines) Remove(identity statement.Key, at statement.Time) {
 	}
 }
 
-// current returns the newest Term, or an empty Term if there is none.
+// current returns the period of the machine that had the host name most recently, or an empty Term if no machine had
+// it.
 func (all Machines) current() *Term {
 	if len(all) == 0 {
 		return &Term{}
@@ -67,8 +68,8 @@ func (all Machines) Of(identity statement.Key) Machines {
 	return slices.DeleteFunc(slices.Clone(all), func(t Term) bool { return t.Identity != identity })
 }
 
-// wasPresent reports whether a machine had enrolled by the end of a period, and was not dropped from its pool
-// throughout that period.
+// wasPresent reports whether a machine may have been enrolled at some time between from and until. It is false if the
+// machine enrolled only later, or was out of its pool for that whole period.
 func (all Machines) wasPresent(identity statement.Key, from, until statement.Time) bool {
 	return slices.ContainsFunc(all.Of(identity), func(t Term) bool {
 		return t.From <= until && (!t.IsDropped || t.Until >= from)

@@ -13,9 +13,11 @@ import (
 // login, which may be nil.
 type Permission func(*policy.Document, *policy.SignIn) bool
 
-// VerifyPerson verifies that a message was signed by the user whom it names, and that isAllowed (if not nil) accepts
-// that user. It tries each revision, starting with the one that the message names. It returns the policy history up to
-// the first revision that passes.
+// VerifyPerson verifies that a message was signed by the user in its header. If isAllowed is not nil, that callback
+// must also accept the user.
+//
+// The checks are tried under each policy revision, from the revision that the message refers to up to the newest. The
+// result is the policy history up to the first revision under which they pass.
 func (t Trust) VerifyPerson(opened statement.Opened, isAllowed Permission) (none policy.Chain, first error) {
 	head := opened.Body.Header()
 	if err := broker.CheckHead(t.Chain, head); err != nil {

@@ -6,7 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Removal is the removal of a machine, signed by someone who was an operator in the revision that it names.
+// Removal is a verified message that removes a host. Its signer was an operator under the policy revision that the
+// message refers to.
 type Removal struct {
 	body   statement.Removal
 	signer statement.Signer

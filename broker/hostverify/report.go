@@ -17,7 +17,8 @@ type Report struct {
 // Body returns what the host signed.
 func (r Report) Body() statement.Report { return r.body }
 
-// Place returns the report's position in a batch, from 1, if a Fleet has unpacked it from one. Otherwise it is 0.
+// Place returns the report's position in the batch that the host sent it in, counting from 1. It returns 0 unless
+// Fleet.AddReport took the report out of a batch.
 func (r Report) Place() int { return r.place }
 
 // ErrOtherKind is the error for a signed message that is not the expected kind of report.
@@ -46,8 +47,8 @@ func (h Host) report(o statement.Opened) (Report, error) {
 	return Report{body: body, proof: o.Hash}, nil
 }
 
-// CheckReporter refuses a report unless it names a host and is signed with that host's identity key. It is for brokers,
-// whose state has the names and keys of the enrolments that they have verified. Everyone else uses Host.Report.
+// CheckReporter refuses a report unless it has the given host name and is signed with the given identity key. It is
+// meant for brokers, which have the verified names and keys of hosts in their state. Everyone else uses Host.Report.
 func CheckReporter(o statement.Opened, name statement.HostName, identity statement.Key) error {
 	if named := o.Body.Header().Host; named != name || o.Signers[0].Key != identity {
 		return broker.Refuse(broker.Denied, "report-unsigned", named)

@@ -17,9 +17,9 @@ type Trust struct {
 	// CurrentPools accepts a pool host only if the newest revision admits it. Set it when about to connect to a host,
 	// but not when auditing the past.
 	CurrentPools bool
-	// OperatorChecked says that the caller has verified this exact enrolment before. Claim.Verify then does not check
-	// the operator's rights again, which saves decoding an old policy revision. It has an effect only if Verify's
-	// isKnown argument is true.
+	// OperatorChecked makes Claim.Verify skip checking that the token's signer was an operator, which saves decoding an
+	// old policy revision. Set it only if this exact enrolment was verified before. It has no effect unless Verify's
+	// isKnown argument is also true.
 	OperatorChecked bool
 	// LoggedUnder maps the hash of an enrolment or removal to the revision in effect when it was logged. Audits of the
 	// past set it, so that a message stays valid after the operator's or pool's key has left the policy.
@@ -35,8 +35,8 @@ func (t Trust) whenLogged(p statement.Proof) policy.Chain {
 	return t.Chain
 }
 
-// withLoggedKeys returns the policy history up to a revision, with the identity providers' keys that brokers logged as
-// well as those that the caller fetched.
+// withLoggedKeys returns the policy history up to a revision. The result trusts two sets of identity provider keys:
+// those that the caller fetched itself, and those from the brokers' audit log.
 func (t Trust) withLoggedKeys(revision uint64) policy.Chain {
 	then := t.Chain.Until(revision)
 	if len(t.LoggedKeys) == 0 {

@@ -52,8 +52,9 @@ func (c Claims) Texts(path string) []string {
 	return texts
 }
 
-// Keys returns the keys of an object whose values are objects, as in Zitadel's {"dba": {"1234": "corp.example"}}. It
-// leaves out a key with any other value, such as {"dba": false}.
+// Keys returns the member names of a claim that is a JSON object, which is how Zitadel lists a user's roles. Only
+// members whose value is a non-empty object count. So {"dba": {"1234": "corp.example"}} gives "dba", but {"dba": false}
+// gives nothing.
 func (c Claims) Keys(path string) []string {
 	var members Claims
 	if json.Unmarshal(c.find(path), &members) != nil {

@@ -19,13 +19,13 @@ const MaxKeys = 64
 
 const (
 	maxKeyID  = 256  // bytes
-	maxPublic = 1500 // bytes of base64: enough for RSA with 8192 bits
+	maxPublic = 1500 // maximum length of Key.Public; enough for an 8192-bit RSA key
 )
 
 // Key is a public key of a provider.
 type Key struct {
 	ID     string `json:"kid"`    // may be empty
-	Public string `json:"public"` // PKIX, in base64
+	Public string `json:"public"` // the public key in PKIX DER form, encoded as base64
 }
 
 // KeyOf returns the Key for a public key and its ID. It returns an error if that type or size of key may not sign
@@ -40,7 +40,7 @@ func KeyOf(id string, public crypto.PublicKey) (Key, error) {
 	return key, err
 }
 
-// Compare orders keys by their ids.
+// Compare orders keys by their IDs, and keys with the same ID by their public key.
 func Compare(a, b Key) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Public, b.Public)) }
 
 var errKeyType = errors.New("expected an RSA key of 2048 to 8192 bits, or an ECDSA key on P-256")

@@ -22,7 +22,7 @@ var ErrNoKey = errors.New("the token is not signed by any known key of the ident
 // claims and must not change them.
 type Token struct {
 	Claims
-	HasInvalidText bool // some claim is not valid Unicode; its Text is empty
+	HasInvalidText bool // some claim is not valid Unicode; Claims.Text returns "" for that claim
 
 	compact  string
 	keyID    string
@@ -58,7 +58,8 @@ func Parse(compact string) (Token, error) {
 	return t, nil
 }
 
-// Verify returns the key that signed the token, or ErrNoKey. The token's key ID is used only to skip other keys.
+// Verify checks the token's signature against the given keys, and returns the key that matches, or ErrNoKey. If both
+// the token and a key have a key ID and the IDs differ, that key is not tried.
 func (t Token) Verify(keys []Key) (Key, error) {
 	for _, key := range keys {
 		namesOtherKey := t.keyID != "" && key.ID != "" && key.ID != t.keyID

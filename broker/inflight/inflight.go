@@ -6,7 +6,8 @@ package inflight
 
 import "sync"
 
-// Limits are how many slots there are, and how many of them one key may hold. A limit of zero admits nothing.
+// Limits sets how many operations may be in progress at once, in total and for each key (caller). Each operation takes
+// one slot. A limit of zero allows no operations.
 type Limits struct{ Total, PerKey int }
 
 // Counter counts the slots that are taken. The zero value has none taken. It is safe for concurrent use.
@@ -48,7 +49,7 @@ func (c *Counter[K]) Total() int {
 	return c.total
 }
 
-// Busiest returns the most slots that one key holds.
+// Busiest returns the number of slots held by the key that currently holds the most.
 func (c *Counter[K]) Busiest() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Share is how many slots one key may hold.
+// Share limits how many of a Queue's slots the callers with the same key may hold at once.
 type Share[K comparable] struct {
 	Key   K
 	Limit int
@@ -47,7 +47,8 @@ func (q *Queue[K]) Take(shares []Share[K], wait func(slots chan<- struct{}) erro
 	return release, nil
 }
 
-// join counts a caller under each key, and returns the slots of those keys.
+// join registers a caller with each of the given keys. It returns the channels that serve as those keys' semaphores,
+// creating them if necessary.
 func (q *Queue[K]) join(shares []Share[K]) (slots []chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -78,7 +79,7 @@ func (q *Queue[K]) leave(shares []Share[K]) {
 	}
 }
 
-// Keys returns how many keys hold a slot or wait for one.
+// Keys returns the number of distinct keys whose callers are holding or waiting for a slot.
 func (q *Queue[K]) Keys() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -6,10 +6,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Limits of a policy history, so that an impostor cannot send revisions for ever.
+// These limits on the fetched policy history keep a fake broker from sending revisions for ever.
 var (
 	maxRevisions   uint64 = 1 << 16
-	maxHistorySize        = 256 << 20 // bytes, packed
+	maxHistorySize        = 256 << 20 // bytes of memory, with the revisions in compact form
 )
 
 // History fetches and verifies the policy history, up to the revision whose hash is in the join code. That one hash

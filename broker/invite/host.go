@@ -16,12 +16,12 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// HostLetter holds the key and token that a new host needs in order to enrol. The broker stores it, encrypted with the
-// host's join code, until the host fetches it. The host then replies with its machine ID, and the broker erases the
-// letter.
+// HostLetter is the message that the creator of a join code leaves for a new host. It holds the key and token that the
+// host needs in order to enrol. The broker stores the message, encrypted with the join code. Once the host has fetched
+// it and replied with its machine ID, the broker erases it.
 //
-// Key cannot be derived from the join code. A used code is therefore worthless, even to someone who later compromises
-// the broker.
+// The private key cannot be derived from the join code. Once the message is erased, the code is therefore worthless,
+// even to someone who later compromises the broker.
 type HostLetter struct {
 	Key   ed25519.PrivateKey // from NewTokenKey
 	Token statement.Proof    // an operator's enrolment token for that key
@@ -42,11 +42,12 @@ func ParseHostLetter(data []byte) (HostLetter, error) {
 	return HostLetter{ed25519.NewKeyFromSeed(data[:ed25519.SeedSize]), token}, err
 }
 
-// tokenKeyRandom is the number of random bytes in a token key's seed. The rest is a MAC of those bytes, keyed by the
-// join code.
+// The Ed25519 seed of an enrolment token's key starts with tokenKeyRandom random bytes. The rest of the seed is a MAC
+// of those bytes, keyed by the join code. That MAC is what IsTokenKey checks.
 const tokenKeyRandom = 16
 
-// NewTokenKey returns a random one-time key that IsTokenKey recognises.
+// NewTokenKey generates the one-time key for a host's enrolment token. The key is random, but IsTokenKey can tell that
+// it was made for this join code.
 func (l Line) NewTokenKey() ed25519.PrivateKey {
 	random := make([]byte, tokenKeyRandom)
 	rand.Read(random)
@@ -63,12 +64,12 @@ func (l Line) tokenKey(random []byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(slices.Concat(random, l.mac("token key", random))[:ed25519.SeedSize])
 }
 
-// ProvisioningKey returns the key with which hosts enrol under a pool's join code. The key is derived from the code, so
-// nothing is stored at the broker. It stays valid until the stewards remove it from the policy, even after the join
-// code expires.
+// ProvisioningKey returns the private key with which hosts enrol in a pool, given the pool's join code. The key is
+// derived from the code, so the broker has nothing to store. Even after the code expires, the key works until the
+// stewards remove it from the policy.
 //
-// Unlike Derive, it uses only l.Secret. Using l.Pin would be circular, because that is the hash of the policy revision
-// that lists this key.
+// The key is derived from l.Secret alone, whereas Line.Derive uses the whole code. The whole code contains the hash of
+// the policy revision that lists this key, so using it would be circular.
 func (l Line) ProvisioningKey() ed25519.PrivateKey {
 	// hkdf.Key cannot fail for this key length.
 	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", ed25519.SeedSize)

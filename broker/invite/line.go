@@ -26,9 +26,9 @@ type Kind string
 
 // The kinds of join codes.
 const (
-	Broker Kind = "broker" // a broker that waits for its first policy
-	Host   Kind = "host"   // one host
-	Pool   Kind = "pool"   // any number of hosts
+	Broker Kind = "broker" // adds a new broker, which is waiting to receive its first policy
+	Host   Kind = "host"   // enrols a single host
+	Pool   Kind = "pool"   // enrols any number of hosts in a pool
 	User   Kind = "user"
 )
 
@@ -45,14 +45,17 @@ var commands = map[Kind]struct{ prints, takes string }{
 type Line struct {
 	Kind    Kind
 	Address string         // host:port of the broker to ask
-	Pin     statement.Hash // BrokerPin for a broker; otherwise the hash of a policy revision
+	Pin     statement.Hash // the hash of a policy revision or, in a broker's code, the result of BrokerPin
 	Secret  [16]byte       // use the secret only through Derive
-	Expires statement.Time // Expires is used only to give a clear error. The expiry is enforced by whoever accepts the secret.
+	// Expires lets the holder of an expired code get a clear error. It is not a security check: the party that accepts
+	// the secret enforces the expiry itself.
+	Expires statement.Time
 }
 
 const (
 	prefix = "pim1."
-	// MaxLength is the length of a broker's join code with the longest DNS name and port.
+	// MaxLength is the maximum length of a join code. It allows for a code of kind Broker, with the longest possible
+	// DNS name and port.
 	MaxLength    = 362
 	checksumSize = 4
 	dataSize     = sha256.Size + 16 + 4 + checksumSize
@@ -122,7 +125,8 @@ func isAddress(address string) bool {
 	return err == nil && host != "" && port != "" && strings.Trim(address, allowed) == ""
 }
 
-// Check returns an error if the join code has expired, or is not for the command that accepts the given kind.
+// Check returns an error if the join code has expired or is not of the expected kind. Host and pool codes are
+// interchangeable here, because the same command accepts both.
 func (l Line) Check(kind Kind, now statement.Time) error {
 	switch own := commands[l.Kind]; {
 	case own.takes != commands[kind].takes:

@@ -13,7 +13,7 @@ import (
 // Limits of a mailbox.
 const (
 	MaxLife    = 7 * statement.Day
-	MaxMessage = 32 << 10                         // bytes of a letter or a reply
+	MaxMessage = 32 << 10                         // maximum size in bytes of Mail.Letter or Mail.Reply
 	MaxSealed  = nonceSize + MaxMessage + tagSize // MaxMessage after encryption
 )
 
@@ -22,7 +22,7 @@ const nonceSize, tagSize = 12, 16
 // Mail is the content of a join code's mailbox, through which the code's creator and its user exchange one message
 // each. The broker at the code's address stores it.
 type Mail struct {
-	Letter []byte // from the creator of the join code; nil once a host has replied
+	Letter []byte // the message from the join code's creator; for a host's code, erased after the reply
 	Reply  []byte // from whoever used the join code first; nil until then
 }
 

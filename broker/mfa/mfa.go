@@ -21,7 +21,8 @@ func CheckRequest(required policy.FactorKind, signer statement.Signer, role stat
 	})
 }
 
-// CheckMessage is CheckRequest for an approval or any other signed message.
+// CheckMessage refuses an approval, or any other signed message, unless its signature shows the required MFA. For
+// requests, use CheckRequest.
 func CheckMessage(required policy.FactorKind, o statement.Opened) error {
 	return check(required, o.Signers[0], func(key string) error {
 		return refusal.Refuse(refusal.Denied, "security-key-missing", o.Body.Header().Kind, key)

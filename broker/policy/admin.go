@@ -10,9 +10,11 @@ import (
 // An admin role gives no access to hosts. It makes its holder an operator or an auditor while the grant lasts.
 //
 // Only brokers can tell whether such a grant was active when a message was sent, because they see the message arrive.
-// The time inside the message proves nothing, since the signer chooses it. So brokers, and replays of the audit log,
-// declare the active grants with Document.Holding and then call Document.Is. Code that verifies a message later can
-// only check that the signer is eligible, with Document.MayBe.
+// The time inside the message proves nothing, since the signer chooses it.
+//
+// So there are two ways to check an admin's rights. Brokers, and replays of the audit log, pass the user's active
+// grants to Document.Holding, and call Document.Is on the result. Code that verifies a message later calls
+// Document.MayBe, which checks only that the signer is eligible.
 
 // adminRolesVersion is the format version that added admin roles.
 const adminRolesVersion = 6
@@ -50,14 +52,15 @@ func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *
 	return &view
 }
 
-// AssumingWindows returns the document as if the user had an active grant for each of their admin roles. Document.Is
-// then gives the same result as Document.MayBe.
+// AssumingWindows returns a view of the document in which the user has an active grant for every admin role that they
+// are eligible for. In that view, Document.Is and Document.MayBe give the same result for the user.
 func (d *Document) AssumingWindows(person statement.Person) *Document {
 	return d.Holding(person, statement.Operator, statement.Auditor)
 }
 
-// Holding returns a chain whose current revision treats the user as having active grants for the given admin duties
-// (see Document.Holding). Chain.As discards that information, so if you need both, call As first.
+// Holding returns a copy of the chain in which the user has active grants for the given admin duties; see
+// Document.Holding. To apply an SSO login as well, write c.As(login).Holding(...). In the other order, As would discard
+// the duties.
 func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain {
 	if len(admins) > 0 {
 		c.view = c.Current().Holding(person, admins...)
@@ -160,9 +163,12 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 	c.checkAdminEligibility(beside(path, "active"), role.Admin, nil, role.Active)
 }
 
-// checkAdminEligibility refuses eligibility for an admin role that is limited to certain hosts. For an operator role,
-// it also refuses dates, SSO groups and workload identities. Hosts and clients could not enforce those: when they
-// verify an operator's message, they know neither when it was signed nor the signer's SSO groups.
+// checkAdminEligibility validates who is eligible for an admin role. Such eligibility cannot be limited to certain
+// hosts.
+//
+// Eligibility for an operator role also cannot have dates, or be given to SSO groups or workload identities. Hosts and
+// clients could not enforce those: when they verify an operator's message, they know neither when it was signed nor the
+// signer's SSO groups.
 func (c *checker) checkAdminEligibility(path []string, admin statement.Admin, names []Name, limited []Eligibility) {
 	for _, e := range limited {
 		names = append(slices.Clip(names), e.Who)

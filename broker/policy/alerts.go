@@ -9,10 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// AlertRule names one kind of unusual use. Package alert has the rules, and pim-ssh-alerts(7) describes them.
+// AlertRule is the name of a rule that raises alerts for one kind of unusual activity. Package alert implements the
+// rules, and the manual page pim-ssh-alerts(7) describes them.
 type AlertRule string
 
-// The closed set of alert rules.
+// These are all the alert rules. A policy cannot define its own.
 const (
 	NewNetwork         AlertRule = "new_network"
 	UnusualHour        AlertRule = "unusual_hour"
@@ -56,7 +57,7 @@ const (
 // Severity says how urgent an alert is.
 type Severity string
 
-// The closed set of severities.
+// These are all the severities, from least to most urgent.
 const (
 	Off      Severity = "off"
 	Info     Severity = "info"
@@ -66,7 +67,7 @@ const (
 
 var severities = []Severity{Off, Info, Warning, Critical}
 
-// AtLeast reports whether s is as urgent as another severity.
+// AtLeast reports whether s is at least as urgent as other.
 func (s Severity) AtLeast(other Severity) bool {
 	return slices.Index(severities, s) >= slices.Index(severities, other)
 }
@@ -79,7 +80,7 @@ func ParseSeverity(text string) (Severity, error) {
 	return Severity(text), nil
 }
 
-// AlertSetting is what a policy says about one rule. A zero field means the default.
+// AlertSetting overrides the default severity or threshold of one alert rule. A field that is zero keeps its default.
 type AlertSetting struct {
 	Severity  Severity `json:"severity,omitzero"`
 	Threshold int      `json:"threshold,omitzero"` // a count, or seconds
@@ -92,8 +93,8 @@ var alertRules = map[AlertRule]struct {
 	ofGrant      bool // the rule is about one grant, so a role's on_alert may name it
 	offByDefault bool
 	version      int // the policy format version that added the rule; 0 means version 4
-	// The rule can be set only if the policy has a recordings section. Such a rule needs no version, because that
-	// section already requires a new enough format.
+	// If true, the rule can be configured only in a policy that has a recordings section. The version field can then
+	// stay 0, because that section already requires a new enough policy format.
 	ofRecordings bool
 }{
 	NewNetwork:      {ofGrant: true},
@@ -138,7 +139,7 @@ func (r AlertRule) ThresholdText(threshold int) string {
 // AlertAction is what an alert does to the grant that it is about.
 type AlertAction string
 
-// The closed set of actions.
+// An alert can either require a review of the grant, or end the grant.
 const (
 	DemandReview AlertAction = "review"
 	EndGrant     AlertAction = "end"

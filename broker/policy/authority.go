@@ -9,18 +9,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// authority says who signed a revision, which decides when it takes effect.
+// authority says who signed a revision, and therefore whether the revision takes effect at once or after a delay.
 //
-// Normally stewards sign. If too few stewards are left, custodians may sign instead, in the same number that a
-// break-glass login needs. That adds little to their power, because they can already be root on every enforcing host.
-// But a thief of their keys must not be able to rewrite the policy unnoticed. So their revision takes effect only after
-// a delay, whose length is set in the previous revision.
+// Normally stewards sign. If too few stewards are left, custodians may sign instead. It takes as many custodians as a
+// break-glass login does. This adds little to their power, because they can already be root on every enforcing host.
+// Changing who the custodians are always needs both stewards and custodians.
 //
-// Brokers start the delay when they receive the revision, using the time in their replicated state. Each host and each
-// client starts its own delay when it first sees the revision, using its own clock, so that compromised brokers cannot
-// shorten it. During the delay, the revision is announced everywhere, and the stewards can replace it by signing
-// another revision with the same number. Changing the custodians themselves always needs stewards and custodians
-// together.
+// Someone who steals the custodians' keys must not be able to rewrite the policy unnoticed. So a revision from
+// custodians takes effect only after a delay, whose length is set in the previous revision. During the delay, the
+// revision is announced everywhere, and the stewards can replace it by signing another revision with the same number.
+//
+// Brokers start the delay when they receive the revision, using the time in their replicated state. Hosts and clients
+// each measure the delay with their own clock, from when they first see the revision, so that compromised brokers
+// cannot shorten it.
 //
 // If Stewards.Delay is set, the stewards' own revisions are delayed in the same way (delay.go), and any single steward
 // can cancel one (stop.go). A revision that stewards and custodians sign together is never delayed. That is how to make
@@ -35,7 +36,8 @@ const (
 	byOneSteward                // cancels a delayed revision; takes effect immediately
 )
 
-// ErrAnnounced refuses a revision whose delay is not over; errors.As gives the *Announced.
+// ErrAnnounced means that a revision is valid, but must wait for its delay to pass. For the details, use errors.As to
+// get the *Announced.
 var ErrAnnounced = errors.New("its delay has not passed yet")
 
 // Announced describes a waiting revision, which takes effect only after a delay. Either custodians signed it instead of

@@ -70,7 +70,7 @@ func (d *Document) Custodians() map[CustodianName]statement.Key {
 	return d.Breakglass.Custodians
 }
 
-// The values of Longest and Delay if policy.yaml omits them.
+// The defaults for Breakglass.Longest and Breakglass.Delay, which apply if policy.yaml omits those settings.
 const (
 	BreakglassLongest statement.Seconds = 4 * 60 * 60
 	BreakglassDelay   statement.Seconds = 60 * 60
@@ -115,8 +115,9 @@ func (c *checker) checkBreakglass() {
 
 	c.checkVersion(path, 4)
 	if b.IsOneKey() {
-		// Record the required format version without calling checkVersion, which would add an error of its own. Older
-		// formats must keep the error that they have always had: "must be at least 2", below.
+		// A single custodian requires a newer format version. Record that directly, because checkVersion would also
+		// report an error. A document in an older format must get only the error that it has always got, "must be at
+		// least 2", which is reported below.
 		c.minVersion = max(c.minVersion, oneKeyVersion)
 	}
 

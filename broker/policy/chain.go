@@ -27,7 +27,8 @@ type Fork struct {
 	Other    statement.Proof
 }
 
-// Error names both hashes. Adopt adds the revision's number.
+// Error returns a message with the hashes of both revisions. It omits the revision number, which Chain.Adopt adds when
+// it wraps the error.
 func (f *Fork) Error() string {
 	return fmt.Sprintf("the policy has forked: %v: %s and %s", ErrFork, f.Known.Hash(), f.Other.Hash())
 }
@@ -45,7 +46,7 @@ const (
 	Ahead                    // newer than this chain: the verifier must catch up before it answers
 )
 
-// String returns the placement in lower case.
+// String returns "known", "ahead" or "foreign".
 func (p Placement) String() string {
 	switch p {
 	case Known:
@@ -112,9 +113,10 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	return next, nil
 }
 
-// AdvanceOnHost is like Advance, with one difference. A host may adopt a delayed revision without having heard that the
-// stewards cancelled or replaced it during the delay. If the replacement arrives afterwards, AdvanceOnHost returns a
-// *Fork. The host would otherwise keep granting access that the stewards have removed.
+// AdvanceOnHost is like Advance, except in one case. Suppose that the stewards cancel or replace a revision during its
+// delay, but a host does not hear of that in time, and adopts the revision. When the replacement finally arrives,
+// AdvanceOnHost returns a *Fork, which makes the host stop granting access. The host would otherwise keep granting
+// access that the stewards have removed.
 //
 // Advance, which brokers use, just refuses such a replacement as too late.
 func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
@@ -146,8 +148,9 @@ func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
 	return next, err
 }
 
-// Adopt is Advance without any delay. Callers must know that the delay is over: the revision was in effect here before,
-// the replicated log says so, or the chain comes from a trusted source.
+// Adopt is like Advance, but accepts a delayed revision at once. Call it only if the delay is known to be over. That is
+// so if the revision was already in effect on this machine, if the brokers' replicated log says that it took effect, or
+// if it comes from a trusted source.
 func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	if len(c.links) == 0 {
 		return Chain{}, fmt.Errorf("the policy history has no first revision: %w", ErrGap)
@@ -195,12 +198,12 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	return unsigned, known.conflict(by, p, doc.Revision == newest)
 }
 
-// conflict returns the error for a validly signed revision that has the same number as the adopted revision l. The
-// error is a *Fork only if stewards signed both revisions to take effect immediately.
+// conflict returns the error for a validly signed revision that has the same number as l, a revision that is already in
+// effect. The error is a *Fork only if stewards signed both revisions and neither has a delay.
 //
-// In all other cases, l stays in effect and the other revision is just refused. So nobody can cause a fork with a
-// revision that was cancelled or replaced during its delay. Nor can someone who finds a lost steward key after
-// custodians have replaced that key.
+// In all other cases, the other revision is just refused. This keeps an attacker from causing a fork with an old
+// revision that was cancelled or replaced during its delay. It also keeps them from doing so with a lost steward key
+// that custodians have since replaced.
 func (l *link) conflict(by authority, other statement.Proof, isNewest bool) error {
 	fork := &Fork{Revision: l.document().Revision, Known: l.proof(), Other: other}
 	taken := fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
@@ -210,8 +213,9 @@ func (l *link) conflict(by authority, other statement.Proof, isNewest bool) erro
 	case l.by == byStewardsDelayed && by == byStewards:
 		return &lateReplacement{taken, fork}
 	case l.by == byStewardsDelayed && by == byOneSteward && isNewest:
-		// A cancellation arrived after the revision was adopted. That matters only if there is no later revision:
-		// stewards would not have signed a successor to a revision that was really cancelled.
+		// A steward's cancellation arrived after the revision had taken effect. It is taken seriously only while that
+		// revision is the newest. If the revision had really been cancelled in time, the stewards would not have signed
+		// another revision on top of it.
 		return &lateReplacement{taken, fork}
 	case l.document().Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)

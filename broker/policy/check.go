@@ -14,9 +14,10 @@ import (
 // MaxWindow (seven days) is the longest that a grant may last, and the longest that a request may wait for approval.
 const MaxWindow statement.Seconds = 7 * 24 * 3600
 
-// nameGrammar is compiled on first use, because every run of a command initialises this package.
+// nameGrammar matches valid names. It is compiled on first use, so that it does not slow down the start of every
+// command.
 var nameGrammar = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^[a-z][a-z0-9-]*$`) // a counted repeat would be slow to compile
+	return regexp.MustCompile(`^[a-z][a-z0-9-]*$`) // the length is not checked here: {0,n} is slow to compile
 })
 
 // reserved accounts belong to the system, not to a user.
@@ -51,7 +52,8 @@ type checker struct {
 	minVersion  int                      // the highest version passed to checkVersion so far
 }
 
-// newChecker copies the document and indexes the copy: the document may have changed since it was indexed.
+// newChecker returns a checker for a copy of the document. It rebuilds the copy's lookup maps, which are stale if the
+// caller has modified the document.
 func newChecker(d *Document) *checker {
 	indexed := *d.As(nil)
 	indexed.index()
@@ -70,8 +72,9 @@ func (c *checker) report(path []string, format string, args ...any) {
 	c.problems = append(c.problems, Problem{Path: path, Msg: fmt.Sprintf(format, args...)})
 }
 
-// checkVersion reports a problem at path if the document's format version is older than the given version. The calls to
-// checkVersion are the only list of what each version added, and MinVersion is derived from them.
+// checkVersion declares that the setting at path needs the given format version, and reports a problem if the
+// document's version is older. No other list says which version added which setting. Document.MinVersion is computed
+// from these calls.
 func (c *checker) checkVersion(path []string, since int) {
 	c.minVersion = max(c.minVersion, since)
 	if since > OldestVersion && c.doc.V < since {

@@ -9,7 +9,7 @@ import (
 // Bounds of a role's conditions.
 const (
 	maxTicket        = 200  // length of a ticket pattern
-	maxProgram       = 2000 // instructions in a compiled ticket pattern
+	maxProgram       = 2000 // size of a ticket's regular expression once compiled, in instructions
 	maxEligibilities = 10_000
 )
 
@@ -21,7 +21,8 @@ func (c *checker) checkEligible(path []string, role Role) {
 	c.checkEligibility(path, role.Dated, true)
 }
 
-// checkEligibility checks a role's Dated or Active list. Each entry needs a known name and a non-empty time span.
+// checkEligibility validates the entries in role.Dated or role.Active. Each entry must name a known requester and, if
+// it has an end date, must end after it begins.
 func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, dated bool) {
 	if len(eligibilities) > maxEligibilities {
 		c.report(path, "has %d items with dates or hosts, but the limit is %d: use groups", len(eligibilities), maxEligibilities)

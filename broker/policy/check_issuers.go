@@ -14,7 +14,7 @@ import (
 // Limits of identity providers and workload identities.
 const (
 	MaxIssuers = 16
-	MaxClaim   = 256 // bytes of a subject, a group, and the name or the value of a claim
+	MaxClaim   = 256 // maximum bytes in an SSO subject, a group name, or a claim's name or value
 	maxClaims  = 32
 	maxCA      = 32 << 10 // bytes
 )
@@ -90,8 +90,8 @@ func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 // checkIssuerClaims checks the settings that map an identity provider's tokens to users.
 func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	if issuer.Client == "" {
-		// In this copy of the issuer, clear the fields that are allowed without a client. Any field that is still set
-		// is then an error.
+		// A provider without a client ID is only for workload identities, and may set only these four fields. Clear
+		// them in our copy, so that any field that is still set is an error.
 		issuer.URL = ""
 		issuer.KeysURL = ""
 		issuer.Keys = nil

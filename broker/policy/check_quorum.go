@@ -24,7 +24,7 @@ func (c *checker) checkQuorum(path []string, role Role) {
 	}
 
 	parts := role.ReviewQuorum()
-	parts[0].Count = need.Count // undo ReviewQuorum's minimum of 1, so that an invalid count is reported
+	parts[0].Count = need.Count // ReviewQuorum raises the count to at least 1; validate the original count
 	isValid := slices.IsSortedFunc(parts, compareParts)
 	if !isValid {
 		c.report(path, "parts are out of order")

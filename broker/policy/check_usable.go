@@ -48,9 +48,11 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	}
 }
 
-// candidates returns a few approvers from each part of the quorum, so that checking the quorum does not have to
-// consider every approver. For each part, it takes one more than the total number of approvals needed. If all approvers
-// could meet the quorum, these can too, even if one of them is the requester and cannot approve.
+// candidates picks a small sample of approvers, so that checking a quorum stays fast even with large groups. If the
+// role needs N approvals in total, it picks up to N+1 approvers from each part of the quorum.
+//
+// This sample can satisfy the quorum whenever the full set of approvers can. The extra approver covers the case that
+// one of the sample is the requester, who cannot approve.
 func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []statement.Person {
 	var all []statement.Person
 	for _, part := range parts {

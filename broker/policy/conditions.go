@@ -26,7 +26,8 @@ var factorRanks = map[FactorKind]int{TOTP: 1, SignInFactor: 1, SecurityKeyTouch:
 // StrongerThan reports whether the method is harder to steal than the other.
 func (k FactorKind) StrongerThan(other FactorKind) bool { return factorRanks[k] > factorRanks[other] }
 
-// ShownBy reports whether a signature alone meets the requirement.
+// ShownBy reports whether a signature alone proves that the signer used this MFA method. Only the use of a security key
+// can be proved that way. For NoFactor, the result is always true.
 func (k FactorKind) ShownBy(s statement.Signer) bool {
 	touched := s.Key.SecurityKey() && s.Presence && !s.Synced
 	switch k {

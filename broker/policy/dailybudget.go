@@ -4,7 +4,7 @@ package policy
 // routine messages are logged only as totals. A zero field means no budget.
 type DailyBudget struct {
 	Host int64 `json:"host,omitzero"` // for each host's reports
-	Key  int64 `json:"key,omitzero"`  // for the refused messages of each listed key, workload or SSO subject
+	Key  int64 `json:"key,omitzero"`  // for each user key, SSO subject or workload; counts only refused messages
 }
 
 // The allowed range of a daily budget, in bytes. The minimum leaves room for the largest single message. The maximum is

@@ -44,8 +44,9 @@ func (d *Document) onlyRemoves(next *Document) bool {
 	rest.Name = d.Name
 
 	for key := range next.Pins {
-		// Delay a revision that adds pins (see pins.go) for a key that has already lost its operator rights. The host
-		// enrolments and removals from that key are in doubt now, and the pins would make them trusted.
+		// The next revision confirms the host enrolments and removals that this key has signed (see pins.go). If the
+		// key has already lost its operator rights, those messages are in doubt now. Confirming them would add trust,
+		// so the revision must wait for the delay.
 		if !d.AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true}) {
 			return false
 		}
@@ -105,7 +106,8 @@ func (r Role) onlyRemoves(next Role) bool {
 		covers(r.Active, next.Active, Eligibility.contains) &&
 		covers(r.Fallback, next.Fallback, fallbackContains)
 
-	// Undo the permitted changes in next, which is a copy, so that any other change shows as a difference.
+	// The fields that may change have been dealt with. Reset them in our copy of next, so that the comparison below
+	// finds only changes to other fields.
 	next.Eligible = r.Eligible
 	next.Dated = r.Dated
 	next.Active = r.Active
@@ -119,8 +121,8 @@ func (r Role) onlyRemoves(next Role) bool {
 	return shrunk && isSame(r.withApproversOf(next), next)
 }
 
-// withApproversOf returns a copy of r that keeps only the approvers who are also in the other role's quorum. The
-// required counts stay the same.
+// withApproversOf returns a copy of r whose quorum lists only the approvers who are in both roles' quorums. The number
+// of required approvals is unchanged.
 func (r Role) withApproversOf(other Role) Role {
 	kept := slices.Clone(other.Approvals.From)
 	for _, part := range other.And {
@@ -157,8 +159,8 @@ func (d *Document) rules() Document {
 	return rules
 }
 
-// shrinks reports whether the second map adds no keys to the first, and the callback accepts the old and new value of
-// each remaining key.
+// shrinks reports whether a map has not grown from before to after. There must be no new keys, and within(oldValue,
+// newValue) must be true for each key that remains.
 func shrinks[K comparable, V any](before, after map[K]V, within func(before, after V) bool) bool {
 	for key, value := range after {
 		if old, had := before[key]; !had || !within(old, value) {
@@ -168,8 +170,8 @@ func shrinks[K comparable, V any](before, after map[K]V, within func(before, aft
 	return true
 }
 
-// covers reports whether each item in the second list is contained in some item of the first, according to the
-// callback.
+// covers reports whether a list has gained nothing from before to after. For each item in the new list, the old list
+// must have an item for which within(oldItem, newItem) is true.
 func covers[T any](before, after []T, within func(before, after T) bool) bool {
 	for _, item := range after {
 		if !slices.ContainsFunc(before, func(old T) bool { return within(old, item) }) {
@@ -179,7 +181,7 @@ func covers[T any](before, after []T, within func(before, after T) bool) bool {
 	return true
 }
 
-// isSubset reports whether the second list is a subset of the first. Both must be sorted.
+// isSubset reports whether every element of the list "after" is also in the list "before". Both lists must be sorted.
 func isSubset[T ~string](before, after []T) bool {
 	for _, member := range after {
 		if _, had := slices.BinarySearch(before, member); !had {

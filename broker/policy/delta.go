@@ -14,16 +14,18 @@ import (
 // base. A delta need not be trusted, because signatures are checked on the payload that it produces.
 
 const (
-	deltaMark  = 0  // first byte of a delta; a full payload starts with '{'
-	deltaBlock = 32 // the shortest match that is copied from the base
-	deltaRadix = 32 // every 32nd revision uses an older base; see baseOf
+	deltaMark  = 0  // the first byte of a delta, which tells it apart from a full JSON payload
+	deltaBlock = 32 // a delta copies from its base only where at least this many bytes match
+	deltaRadix = 32 // every 32nd delta is based on a revision further back than the previous one; see baseOf
 )
 
 var errDelta = errors.New("a packed policy revision is malformed, or belongs to another policy history")
 
-// baseOf returns the revision on which a revision's delta is based; revision must be at least 2. That is usually the
-// previous one. Every 32nd revision goes back 32, every 1024th goes back 1024, and so on, so that rebuilding a payload
-// takes at most about a hundred deltas.
+// baseOf returns the number of the revision against which the given revision is stored as a delta. The argument must be
+// at least 2.
+//
+// The base is usually the previous revision. But every 32nd revision skips back 32 (33 is based on 1), every 1024th
+// skips back 1024, and so on. Rebuilding a revision therefore takes at most about a hundred deltas.
 func baseOf(revision uint64) uint64 {
 	distance := uint64(1)
 	for (revision-1)%(distance*deltaRadix) == 0 {
@@ -83,8 +85,8 @@ func cutDelta(data cryptobyte.String) (revision uint64, steps []byte) {
 	return uint64(number), data
 }
 
-// applyDelta rebuilds a payload from its base and a delta's steps. The argument payload is an empty buffer for the
-// result.
+// applyDelta rebuilds a revision by applying a delta's steps to the bytes of the base revision. It appends the result
+// to payload, which must be empty.
 func applyDelta(payload, base []byte, steps cryptobyte.String) ([]byte, error) {
 	for !steps.Empty() {
 		var added []byte

@@ -30,8 +30,9 @@ type Document struct {
 	Breakglass *Breakglass                `json:"breakglass,omitzero"`
 	Alerts     map[AlertRule]AlertSetting `json:"alerts,omitempty"`
 
-	// Pins lists, for each former operator's key, the host enrolments and removals that stay valid; see pins.go. It
-	// needs format version 5. `policy sign` fills it in, and it does not appear in policy.yaml.
+	// Pins maps each former operator's key to the hashes of the host enrolments and removals from that key that stay
+	// valid; see pins.go. This field is not in policy.yaml, but is filled in by `pim-ssh policy sign`. It needs format
+	// version 5.
 	Pins map[statement.Key][]Pin `json:"pins,omitempty"`
 
 	// The following fields need format version 5.
@@ -40,15 +41,16 @@ type Document struct {
 	AuditorGroups []Name                          `json:"auditor_groups,omitempty"` // SSO groups
 	Pools         map[statement.PoolName]Pool     `json:"pools,omitempty"`
 
-	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // needs format version 5
-	Recordings     *Recordings     `json:"recordings,omitzero"`       // needs format version 5
-	Page           Page            `json:"page,omitzero"`             // needs format version 5
-	Archive        *Archive        `json:"archive,omitzero"`          // needs format version 5
-	DailyBudget    DailyBudget     `json:"daily_budget,omitzero"`     // needs format version 5
+	// The following fields also need format version 5.
+	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // personal accounts accept only SSH keys from the policy
+	Recordings     *Recordings     `json:"recordings,omitzero"`       // the settings for session recordings
+	Page           Page            `json:"page,omitzero"`             // the URL of the mobile approval server
+	Archive        *Archive        `json:"archive,omitzero"`          // where old parts of the audit log are stored
+	DailyBudget    DailyBudget     `json:"daily_budget,omitzero"`     // limits on what each host or key adds to the audit log
 
 	HostLabels []HostLabels `json:"host_labels,omitempty"` // needs format version 6; see LabelsOf
 
-	// HostAddresses needs format version 7; see AddressesOf.
+	// HostAddresses overrides the SSH addresses in hosts' enrolment tokens; see AddressesOf. It needs format version 7.
 	HostAddresses map[statement.HostName][]string `json:"host_addresses,omitempty"`
 
 	// Stops is the hash of the delayed revision that this revision cancels. It needs format version 6, and does not
@@ -63,14 +65,14 @@ type Document struct {
 	Name string `json:"name,omitzero"` // the deployment's display name; needs format version 6
 
 	owners   map[statement.Key]statement.Person     // who holds each key; nil unless the document was parsed
-	subjects map[issuerSubject]statement.Person     // index for SubjectOwner; built together with d.owners
-	accounts map[statement.Account]statement.Person // index for AccountOwner; "" marks a role's account
-	signIn   *SignIn                                // the SSO login passed to Document.As
+	subjects map[issuerSubject]statement.Person     // the user for each SSO subject; built together with d.owners
+	accounts map[statement.Account]statement.Person // the user who owns each Unix account; "" if a role grants it
+	signIn   *SignIn                                // the SSO login that Document.As has applied to this copy, or nil
 	holder   statement.Person                       // the user passed to Document.Holding
 	held     []statement.Admin                      // the admin duties passed to Document.Holding
 
-	labels     map[statement.HostName]map[string]string // index for ListedLabels; built together with d.owners
-	adminRoles map[statement.Admin][]statement.RoleName // index for rolesMaking; built together with d.owners
+	labels     map[statement.HostName]map[string]string // d.HostLabels by host name; built together with d.owners
+	adminRoles map[statement.Admin][]statement.RoleName // the roles that give each admin duty; built together with d.owners
 }
 
 // Version is the newest format version, and OldestVersion the oldest that a release signed. The rules for an
@@ -98,7 +100,8 @@ type Stewards struct {
 	Threshold int                `json:"threshold"`
 	People    []statement.Person `json:"people"`
 
-	SecondFactor FactorKind `json:"second_factor,omitzero"` // needs format version 6; see RevisionFactor
+	// SecondFactor is the MFA that stewards must use; see Document.RevisionFactor. It needs format version 6.
+	SecondFactor FactorKind `json:"second_factor,omitzero"`
 	// Delay is how long the next revision waits before it takes effect. It needs format version 6; see delay.go.
 	Delay statement.Seconds `json:"delay,omitzero"`
 }

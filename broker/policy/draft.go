@@ -36,13 +36,14 @@ func (d *Document) Size() int {
 	const filledIn = 200
 	payload, err := encode(d)
 	if err != nil {
-		return 0 // Draft returns the error
+		return 0 // the caller will get this error later, from Draft
 	}
 	return len(payload) + filledIn
 }
 
-// Next prepares a document as the chain's next revision. It sets Revision, Previous and Expires. It keeps the chain's
-// format version, unless the document needs a newer one. The result is not yet drafted, checked or signed.
+// Next returns a copy of doc that is numbered as the chain's next revision, refers to the current revision's hash, and
+// has the given expiry. It keeps the chain's format version, unless the document needs a newer version. To validate the
+// result and get the bytes to sign, pass it to Draft.
 func (c Chain) Next(doc Document, expires statement.Time) Document {
 	if len(c.links) > 0 {
 		doc.V = c.Current().V

@@ -67,8 +67,8 @@ func (d *Document) Preapproved(r statement.Request) bool {
 	return d.ActiveFor(r.Person, r.Role, r.Hosts, r.EarliestStart())
 }
 
-// ActiveEverywhere reports whether the role's Active list preapproves the user for all of the role's hosts at the given
-// time.
+// ActiveEverywhere reports whether the user is preapproved for a role on all of its hosts at the given time.
+// Preapproved users are listed in Role.Active, and their requests need no approval.
 func (d *Document) ActiveEverywhere(person statement.Person, name statement.RoleName, from statement.Time) bool {
 	return slices.ContainsFunc(d.ActiveEligibilityOf(person, name),
 		func(e Eligibility) bool { return e.Hosts == nil && e.Covers("", nil, from) })
@@ -106,7 +106,8 @@ func (d *Document) includes(names []Name, person statement.Person) bool {
 	return false
 }
 
-// contains searches a list of users, which is sorted if the document was parsed.
+// contains reports whether a user is in one of the document's lists. It uses binary search if the document came from
+// Parse, because only then are the lists known to be sorted.
 func (d *Document) contains(people []statement.Person, person statement.Person) bool {
 	if d.owners == nil {
 		return slices.Contains(people, person)

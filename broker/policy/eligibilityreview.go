@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EligibilityReview configures periodic reviews of who is eligible for a role. A review does not change access itself,
-// but prepares a revision.
+// EligibilityReview configures periodic reviews of who is eligible for a role. A review alone changes nobody's access.
+// Its results take effect only when the stewards sign a policy revision with them.
 type EligibilityReview struct {
 	Every statement.Seconds `json:"every"`
 	// Within is how long reviewers have to answer. After that, SilenceRemoves decides what happens to an unreviewed

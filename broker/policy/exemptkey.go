@@ -31,8 +31,9 @@ var (
 	addressList   = regexp.MustCompile(`^!?[a-zA-Z0-9_.:/*?-]+(,!?[a-zA-Z0-9_.:/*?-]+)*$`)
 )
 
-// ParseExemptKey validates the fields of an ExemptKey. It accepts only values that sshd reads back unchanged from
-// AuthorizedKey's output. The key may have a comment.
+// ParseExemptKey validates its arguments, and returns them as an ExemptKey. They will be written to an authorized_keys
+// line, so it refuses any value that sshd would not read back unchanged from there. The public key may be followed by a
+// comment.
 func ParseExemptKey(account, key, command, from string, anyCommand bool) (ExemptKey, error) {
 	name, err := statement.ParseAccount(account)
 	if err != nil {

@@ -65,7 +65,8 @@ func (d *Document) IssuerOf(name Name) statement.IssuerName {
 	return d.Machines[statement.Person(name)].Issuer
 }
 
-// RequesterNames returns the names in Eligible and Dated, whose requests are subject to approval and MFA.
+// RequesterNames returns the users and groups who are eligible for the role and must meet its requirements for approval
+// and MFA. It leaves out those who are only in r.Active, the list of preapproved users.
 func (r Role) RequesterNames() []Name {
 	names := slices.Clone(r.Eligible)
 	for _, e := range r.Dated {

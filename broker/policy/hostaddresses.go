@@ -17,7 +17,7 @@ func (d *Document) AddressesOf(name statement.HostName, enrolled []string) []str
 	return enrolled
 }
 
-// PoolOfAddress is PoolOf for an address, which may have a port.
+// PoolOfAddress returns the pool whose name pattern matches the host part of an address such as "web-1:2222".
 func (d *Document) PoolOfAddress(address string) (statement.PoolName, bool) {
 	host, _, _ := strings.Cut(strings.TrimPrefix(address, "["), ":")
 	return d.PoolOf(strings.TrimRight(host, ".]"))

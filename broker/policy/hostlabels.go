@@ -19,9 +19,11 @@ type HostLabels struct {
 	Labels map[string]string    `json:"labels"`
 }
 
-// LabelsOf returns a host's labels under this revision. The caller must not modify the result. The last two arguments
-// are the pool and labels from the host's enrolment token. Brokers, hosts, clients and readers of the audit log all use
-// this method.
+// LabelsOf returns a host's labels under this revision. Brokers, hosts, clients and readers of the audit log all use
+// it.
+//
+// The arguments "pool" and "enrolled" are the pool and the labels in the host's enrolment token. The caller must not
+// modify the result.
 func (d *Document) LabelsOf(name statement.HostName, pool statement.PoolName, enrolled map[string]string) map[string]string {
 	if pool != "" {
 		return d.Pools[pool].Labels
@@ -32,7 +34,8 @@ func (d *Document) LabelsOf(name statement.HostName, pool statement.PoolName, en
 	return enrolled
 }
 
-// ListedLabels returns the labels that HostLabels has for a name, if it lists the name.
+// ListedLabels returns the labels that the policy's host_labels section assigns to a host. isListed is false if the
+// host is not in that section.
 func (d *Document) ListedLabels(name statement.HostName) (labels map[string]string, isListed bool) {
 	if d.owners != nil {
 		labels, isListed = d.labels[name]

@@ -59,8 +59,8 @@ func (s Span) String() string {
 
 func (s Span) nextDay() Span { return Span{s.From + day, s.Until + day} }
 
-// through formats hours that repeat on consecutive days, such as "mon-fri 08:00-18:00". In that example, s is Monday's
-// span and the argument is Friday's.
+// through formats hours that repeat on consecutive days. For example, monday.through(friday) might give "mon-fri
+// 08:00-18:00".
 func (s Span) through(last Span) string {
 	if s == last {
 		return s.String()

@@ -7,8 +7,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Issuer is an identity provider (OIDC) whose tokens the policy accepts. If Client is empty, the provider is only for
-// workload identities, and all later fields are empty too. Claims are named by their paths, as in package idtoken.
+// Issuer is an identity provider (OIDC) whose tokens the policy accepts. The fields from Client onwards are for users'
+// logins, and are all empty if the provider is only for workload identities.
+//
+// A field that names a claim may use a path such as "a.b" for a nested claim; see idtoken.Claims.
 type Issuer struct {
 	URL     string        `json:"url"`               // must equal the iss claim in the provider's tokens
 	KeysURL string        `json:"keys_url,omitzero"` // where each verifier fetches the provider's keys
@@ -33,9 +35,11 @@ type Issuer struct {
 	Lasts statement.Seconds `json:"lasts,omitzero"`
 }
 
-// Machine is a workload identity, such as a CI job or a cloud instance: whoever presents a token from Issuer with
-// exactly these values of Claims. It requests roles under its name, as a user does. It has no account of its own, and
-// can never approve.
+// Machine is a workload identity, such as a CI job or a cloud instance. A workload has this identity if it presents a
+// token from the given identity provider, and each of the given claims matches exactly.
+//
+// A workload requests roles under the identity's name, as a user does. It has no personal Unix account, and can never
+// approve.
 type Machine struct {
 	Issuer statement.IssuerName `json:"issuer"`
 	Claims map[string]string    `json:"claims"`

@@ -11,14 +11,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// link is what a chain keeps of a verified revision: usually about a kilobyte. It never changes.
+// link is the compact, immutable form in which a Chain stores one verified revision. It usually takes about a kilobyte.
 type link struct {
 	hash    statement.Hash
 	by      authority
 	size    uint32          // length of the full payload
-	packed  statement.Proof // the signed revision; its payload is a delta unless base is nil
+	packed  statement.Proof // the signed revision; if l.base is set, the payload holds only the differences from it
 	base    *link
-	changed []byte // the topics that this revision changed; see topics.go
+	changed []byte // which parts of the policy this revision changed; see topics.go
 }
 
 // with returns the chain with one more revision, which the caller must have verified.
@@ -52,7 +52,9 @@ func (l *link) proof() statement.Proof {
 	return statement.Proof{Payload: payload, Signatures: l.packed.Signatures}
 }
 
-// payload rebuilds the revision's full payload from its chain of deltas, alternating between the two buffers.
+// payload rebuilds the revision's full payload. It recursively rebuilds the base revision, and applies this revision's
+// differences to that. The arguments are scratch buffers, which swap roles at each level so that the output never
+// overwrites the base.
 func (l *link) payload(buffer, other []byte) []byte {
 	if l.base == nil {
 		return l.packed.Payload
@@ -80,7 +82,8 @@ func (l *link) decode() (*Document, error) {
 	return doc, nil
 }
 
-// uncheckedKeys is a JSON option that skips validating SSH keys, so that link.decode need not parse each key again.
+// uncheckedKeys is a JSON option that decodes SSH keys without validating them. It saves time in link.decode, where the
+// keys were already validated when the revision was verified.
 var uncheckedKeys = json.WithUnmarshalers(json.UnmarshalFromFunc(func(d *jsontext.Decoder, key *statement.Key) error {
 	token, err := d.ReadToken()
 	*key = statement.Key(token.String())
@@ -94,7 +97,8 @@ var decoded = struct {
 	size uint32 // total payload size of docs
 }{docs: map[*link]*Document{}}
 
-// The cache holds up to decodedBytes of payloads, or decodedRevisions revisions if that is more.
+// Revisions are evicted from the cache only if it exceeds both of these limits, on total payload size and on the number
+// of revisions.
 const (
 	decodedBytes     = 1 << 20
 	decodedRevisions = 8

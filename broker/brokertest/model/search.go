@@ -20,7 +20,8 @@ func (w *World) Add(s Signed) {
 	}
 }
 
-// MayStart searches for a grant that allows a login or a sudo run now. It returns the one that ends last on this host.
+// MayStart searches for a grant that allows the login or sudo run u to start now. If several grants do, it returns the
+// grant that lasts longest on this host.
 func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason) {
 	if why := v.mayStartAnything(); why != OK {
 		return Grant{}, 0, why
@@ -64,8 +65,9 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 	return best, until, OK
 }
 
-// allowsOnHost is like Allows, with one more check that only hosts make. An SSO user whom the policy does not list gets
-// no account of their own if their token names an account in listed_keys_only.except.
+// allowsOnHost is like Allows, but adds a check that only hosts make. The check applies to SSO users whom the policy
+// does not list. If such a user's personal account is in the policy's listed_keys_only.except list, the user is treated
+// as having no personal account.
 func (g Grant) allowsOnHost(u Use) Reason {
 	_, listed := g.request.policy.People[g.Person]
 	if only := g.request.policy.ListedKeysOnly; !listed && only != nil && hasAccount(only.Except, g.Account) {
@@ -91,9 +93,9 @@ func (v *HostView) MayLast(grantID string, u Use) (until Time) {
 	return until
 }
 
-// continues reports whether an extension keeps a session of the extended grant alive. The extension must have the same
-// holder and role, and must start no later than the grant ends. It is enough if that was true under an earlier policy
-// revision.
+// continues reports whether a session that began under one grant may keep running under an extension of that grant.
+// Both must have the same holder and role, and there must be no gap between their windows. These conditions may be met
+// under the current policy revision or under any earlier revision.
 func (v *HostView) continues(extension *message, u Use) bool {
 	for n := len(v.chain); n > 0; n-- {
 		for _, first := range v.windows(v.chain[:n], extension.Extends, u) {
@@ -107,17 +109,17 @@ func (v *HostView) continues(extension *message, u Use) bool {
 	return false
 }
 
-// hasSameHolder reports whether two requests come from the same user or CI job. If the policy does not list the signing
-// keys, both requests must also be signed by the same key. CI jobs share a name, so one job could otherwise extend
-// another job's grant.
+// hasSameHolder reports whether two requests come from the same user or CI job. For keys that the policy lists, it
+// compares names. For other keys, it compares the signing keys too. Many CI jobs share one name, so one job could
+// otherwise extend another job's grant.
 func (r request) hasSameHolder(other request) bool {
 	return r.Person == other.Person && r.by.listed == other.by.listed &&
 		(r.by.listed || r.signature.Key == other.signature.Key)
 }
 
-// windows returns every version of a grant that allows the session u on this host. There can be several, because each
-// choice of approvals may give a different window. In each result, Until is the time at which the grant ends on this
-// host.
+// windows returns the grants with the given ID that allow the session u on this host. One ID can yield several grants,
+// because brokers choose which approvals to show, and each choice may give a different window. Each result's Until
+// field is set to the time at which the grant ends on this host.
 func (v *HostView) windows(c Chain, grantID string, u Use) (found []Grant) {
 	for _, m := range filter(v.world.messages, func(m *message) bool { return m.grantID == grantID }) {
 		grants, _ := v.grantsOf(c, m, v.world.messages)
@@ -132,9 +134,9 @@ func (v *HostView) windows(c Chain, grantID string, u Use) (found []Grant) {
 	return found
 }
 
-// grantsOf returns every grant that brokers could build from a request by choosing which decisions to show. It tries
-// only the sets of decisions that are exactly as large as the quorum, because an extra decision can only take access
-// away.
+// grantsOf returns every grant that brokers could build from the request m by choosing which decisions to show. If the
+// role needs two approvals, for example, it tries every pair of decisions. Larger sets need not be tried, because an
+// extra decision can only take access away.
 func (v *HostView) grantsOf(c Chain, m *message, usable []*message) (grants []Grant, why Reason) {
 	if v.ended[m.grantID] {
 		return nil, Ended

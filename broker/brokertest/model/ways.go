@@ -35,8 +35,8 @@ var AllWays = []Way{
 	WaySudo, WayFurtherCertificate, WayExtension, WayAdminRole,
 }
 
-// ways lists the policy features that the grant relies on, so that tests can count them. The result does not affect
-// access.
+// ways lists the policy features that the grant relies on, such as passkeys or fallback approvers. The result does not
+// affect access. Tests use it to check that they have exercised every feature.
 func (g Grant) ways(seated []approval) []Way {
 	r := g.request
 	role := g.Rights

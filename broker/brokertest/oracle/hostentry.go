@@ -12,7 +12,7 @@ type HostEntry struct {
 	Reviewed   bool
 }
 
-// Review decides a user's review of a break-glass or console session.
+// Review models how brokers handle a user's review of a break-glass or console session.
 func (p Policies) Review(e HostEntry, person string, now int64) (HostEntry, []Kind) {
 	policy := p.current()
 	switch {

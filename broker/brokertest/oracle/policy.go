@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Policy is one revision, as far as it concerns requests.
+// Policy is a simplified policy revision, with only the settings that affect requests.
 type Policy struct {
 	Groups map[string][]string
 	Hosts  []string // the enrolled hosts
@@ -33,7 +33,7 @@ type Role struct {
 // Eligibility makes a user or a group eligible for a role.
 type Eligibility struct {
 	Who         string
-	From, Until int64    // an Until of 0 means no end
+	From, Until int64    // the period of eligibility; it never ends if Until is 0
 	Hosts       []string // nil: all hosts of the role
 }
 
@@ -122,7 +122,8 @@ func (p Policy) preapproved(role Role, a Terms) bool {
 		func(host string) bool { return p.covering(role.Active, a.Person, host, a.begins()) == nil })
 }
 
-// quorumComplete returns when the quorum of a request was complete, by trying every moment at which an approval came.
+// quorumComplete returns the earliest time at which a request had enough valid approvals. It finds that time by brute
+// force, testing the creation time of each approval.
 func (p Policy) quorumComplete(r Request) (at int64, full bool) {
 	role := p.Roles[r.Role]
 	if role.None || p.preapproved(role, r.Terms) {

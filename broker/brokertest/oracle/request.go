@@ -19,9 +19,9 @@ const (
 )
 
 const (
-	fresh           = 60      // seconds by which a signed message may be old, or in the future, when it is filed
+	fresh           = 60      // how many seconds a new message's timestamp may differ from the current time
 	retention       = 60 * 60 // seconds for which an ended request or grant stays readable
-	maxCertificates = 32      // certificate messages under one grant
+	maxCertificates = 32      // how many additional certificates can be requested under one grant
 	maxDecisions    = 10      // decisions by one user on one request
 )
 
@@ -46,7 +46,7 @@ func (a Terms) requestsTheSame(b Terms, rules int) bool {
 
 func (a Terms) begins() int64 { return max(a.Created, a.At) }
 
-// Approval is an approval, which may narrow a request.
+// Approval is one approver's consent to a request. It may allow fewer hosts or less time than was requested.
 type Approval struct {
 	Person         string
 	Created, Until int64
@@ -107,7 +107,7 @@ func names[T ~string](list []T) (all []string) {
 	return all
 }
 
-// Window returns when the grant is open on any host.
+// Window returns the grant's overall window, which lasts until the grant has ended on all of its hosts.
 func (r Request) Window() (all Window) {
 	for _, w := range r.Windows {
 		all = Window{w.From, max(all.Until, w.Until)}
@@ -134,7 +134,7 @@ func (r Request) Live(now int64) bool {
 	return r.State == Approved && r.GrantEnded == "" && now < r.Window().Until
 }
 
-// Dropped reports whether brokers have dropped the request.
+// Dropped reports whether the request ended so long ago that brokers have deleted it from their state.
 func (r Request) Dropped(now int64) bool {
 	end := r.Expires
 	if r.State == Approved {
@@ -162,7 +162,8 @@ func (p Policies) current() Policy { return p[len(p)-1] }
 // MaySee reports whether a user may learn that a request exists.
 func (p Policies) MaySee(a Terms, person string) bool { return p.current().maySee(a, person) }
 
-// Opens returns the window that a request gets on each host, or nil while it lacks approvals.
+// Opens returns the period in which the request gives access on each of its hosts. It returns nil if the request lacks
+// approvals, or the reason or ticket that the role requires.
 func (p Policies) Opens(r Request) map[string]Window {
 	now := p.current()
 	role := now.Roles[r.Role]

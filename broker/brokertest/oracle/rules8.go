@@ -24,7 +24,7 @@ func (g *Extended) GivesAccess() bool {
 	return g.any(func(one *Extended) bool { return one.Closed == 0 })
 }
 
-// End ends a live grant with its live extensions.
+// End ends the grant and, recursively, its extensions. It does nothing if the grant has already ended.
 func (g *Extended) End(now int64) {
 	if g.Closed != 0 {
 		return
@@ -52,8 +52,10 @@ func CanMeetDemand(approvers []string, requester string, needed, demanded int) b
 	return needed+demanded <= len(approvers)
 }
 
-// MayBlockKey reports whether a block may name user as the owner of a key. lastOwner is the key's most recent owner in
-// the policy, and waitingOwner its owner in a waiting revision. Either may be "".
+// MayBlockKey reports whether a key can be blocked as belonging to the given user.
+//
+// lastOwner is the key's most recent owner in the policy history. waitingOwner is the key's owner in a revision that
+// has not taken effect yet. Each is "" if there is no such owner.
 func MayBlockKey(user, lastOwner, waitingOwner string) bool {
 	if lastOwner != "" {
 		return user == lastOwner
@@ -61,5 +63,6 @@ func MayBlockKey(user, lastOwner, waitingOwner string) bool {
 	return user == waitingOwner
 }
 
-// OutlastsRestore reports whether an SSO session can still request access after a restore, given the times of both.
+// OutlastsRestore reports whether an SSO session can request access after the brokers were restored from a backup. Only
+// a session that began after the restore can.
 func OutlastsRestore(began, restored int64) bool { return began > restored }

@@ -6,7 +6,8 @@ import "slices"
 // message must be refused, the method returns every kind of refusal that applies. A broker may answer with any one of
 // them.
 
-// File decides a new request, given the existing requests and the rules version in force.
+// File models how brokers handle a new request under the given rules version. The existing requests (others) are needed
+// to detect duplicates.
 func (p Policies) File(a Terms, others []Request, now int64, rules int) (Request, []Kind) {
 	policy := p.current()
 	role := policy.Roles[a.Role]
@@ -46,7 +47,7 @@ func (p Policies) open(r Request, now int64, why *refusals) Request {
 	return r
 }
 
-// Approve decides an approval.
+// Approve models how brokers handle the approval y of the request r.
 func (p Policies) Approve(r Request, y Approval, now int64) (Request, []Kind) {
 	why := p.mayDecide(r, y.Person, y.Created, now)
 	if len(why) > 0 {
@@ -110,7 +111,7 @@ func (r Request) checkPending(now int64) (why refusals) {
 	return why
 }
 
-// Withdraw decides a withdrawal by the requester.
+// Withdraw models how brokers handle a user's attempt to withdraw a pending request. Only the requester may do so.
 func (p Policies) Withdraw(r Request, person string, now int64) (Request, []Kind) {
 	switch {
 	case !p.current().maySee(r.Terms, person):
@@ -124,7 +125,7 @@ func (p Policies) Withdraw(r Request, person string, now int64) (Request, []Kind
 	return r, why
 }
 
-// Return decides a user's attempt to give up their own grant early.
+// Return models how brokers handle a user's attempt to give up their own grant early.
 func (p Policies) Return(r Request, person string, now int64) (Request, []Kind) {
 	return p.end(r, person, Returned, person == r.Person, now)
 }
@@ -147,8 +148,8 @@ func (p Policies) end(r Request, person string, how State, may bool, now int64) 
 	return r, why
 }
 
-// checkLive returns the reasons to refuse a change to a grant: the grant does not exist or has ended, or the user lacks
-// permission. The caller passes that permission in the may parameter.
+// checkLive returns the reasons to refuse a user's change to a grant. The change is refused if the grant does not exist
+// or has ended. It is also refused if the argument "may" is false, which means that the user lacks permission.
 func (p Policies) checkLive(r Request, person string, may bool, now int64) (why refusals) {
 	switch {
 	case r.State != Approved || !p.current().maySee(r.Terms, person):
@@ -161,7 +162,7 @@ func (p Policies) checkLive(r Request, person string, may bool, now int64) (why 
 	return why
 }
 
-// Certify decides whether the holder may have another key certified.
+// Certify models how brokers handle a grant holder's request for an SSH certificate for an additional key.
 func (p Policies) Certify(r Request, person string, created, now int64) (Request, []Kind) {
 	why := p.checkLive(r, person, person == r.Person, now)
 	if len(why) == 0 {
@@ -172,8 +173,9 @@ func (p Policies) Certify(r Request, person string, created, now int64) (Request
 	return r, why
 }
 
-// Adopted returns a request after the newest policy was adopted: its grant may end, or its quorum may now be complete.
-// From rules 8, a pending request may end too.
+// Adopted models what happens to a request when the newest policy revision takes effect. The request's grant may end,
+// or a pending request may now have enough approvals. From rules version 8, a pending request expires if the revision
+// forbids it.
 func (p Policies) Adopted(r Request, now int64, rules int) Request {
 	policy := p.current()
 	open := p.Opens(r)

@@ -1,5 +1,7 @@
-// Package seeded runs random tests that can be repeated: one case for each seed, on all cores. It counts the outcomes
-// that the cases reach, fails a test whose cases no longer reach one, and shrinks a failing list of steps.
+// Package seeded runs reproducible random tests. It runs one test case for each random seed, on all cores.
+//
+// Each case reports the situations ("outcomes") that it exercised, so a test can fail if its cases stop covering an
+// important situation. The package can also reduce a failing list of steps to a minimal list.
 //
 // It defines two flags for the tests that import it. -seeds sets the number of cases, and -seed the first seed. On its
 // own, -seed repeats one case. The package knows nothing about pim-ssh. Read run.go first.

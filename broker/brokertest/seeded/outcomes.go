@@ -12,7 +12,7 @@ import (
 type Outcomes struct {
 	cases     int
 	tallies   map[string]tally
-	isPartial bool // the flags asked for fewer cases than the test's own number
+	isPartial bool // the -seed or -seeds flag made this run shorter than the test's default
 }
 
 type tally struct{ cases, times int }
@@ -32,8 +32,9 @@ func (o *Outcomes) percent(outcome string) float64 {
 	return 100 * float64(o.Cases(outcome)) / float64(max(o.cases, 1))
 }
 
-// Require fails the test for each outcome that no case reached, or that fewer than percent of the cases reached. It
-// checks nothing if the flags cut the run short, so that a single seed can be repeated.
+// Require fails the test unless each of the outcomes was reached by at least one case, and by at least the given
+// percentage of all cases. The check is skipped if the -seed or -seeds flag shortened the run, because repeating a
+// single seed would otherwise fail.
 func (o *Outcomes) Require(t testing.TB, percent float64, outcomes ...string) {
 	t.Helper()
 	if o.isPartial {

@@ -66,8 +66,8 @@ type failure struct {
 	err  error
 }
 
-// runSeeds starts the seeds in order, and finishes each one that it has started. So the lowest failing seed does not
-// depend on the number of cores.
+// runSeeds runs one case for each seed in parallel, and returns the failure with the lowest seed. That failure is the
+// same on any number of cores, because cases start in seed order, and every case that has started is allowed to finish.
 func runSeeds(first, count uint64, check func(*Case) error) (*Outcomes, *failure) {
 	var (
 		started   atomic.Uint64

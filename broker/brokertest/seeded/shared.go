@@ -9,9 +9,11 @@ import (
 // needed.
 const keptValues = 64
 
-// Shared returns a function that gives the same fixture to each group of size consecutive seeds. Use it when building
-// the fixture costs more than running a case. The fixture depends only on the seed, so one case can still be repeated.
-// Cases must not change it.
+// Shared returns a function through which test cases share an expensive fixture. With a size of 10, for example, seeds
+// 0 to 9 share one fixture and seeds 10 to 19 share the next. Use it when building the fixture costs more than running
+// a case.
+//
+// Cases must not modify the fixture. It depends only on the seed, so a single case can still be repeated.
 func Shared[T any](size uint64, build func(*rand.Rand) T) func(*Case) T {
 	var mu sync.Mutex
 	values := map[uint64]func() T{}

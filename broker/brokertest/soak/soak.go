@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// On is true when tests run at full length. The build tag is read at run time, instead of selecting a file that defines
-// a constant. The linters set every build tag, so such a file would make them compile all tests that use On a second
-// time.
+// On is true if the tests were built with the tag "soak", and so should run at full length.
+//
+// The tag is read at run time, so that the same code is compiled with and without it. The linters set every build tag.
+// If On were a constant in a tagged file, they would have to recompile all tests that use On.
 var On = hasSoakTag()
 
 func hasSoakTag() bool {

@@ -20,11 +20,12 @@ import (
 // revisions is the maximum length of the histories to try. It is enough to make two edits and undo them in any order.
 const revisions = 4
 
-// Compare checks that the rule function, which reads the policy history, does not skip any revision that matters. It
-// calls the function twice, once normally and once with skipping disabled, and fails the test if the results differ.
+// Compare tests a function (rule) that reads the policy history and skips the revisions that it considers irrelevant.
+// Compare calls the function twice, once normally and once with skipping disabled, and fails the test if the results
+// differ.
 //
-// It repeats this for every short history that can be built by making and undoing the given edits. Pass one edit for
-// each part of the policy (policy.Topic) that the function reads.
+// The comparison is repeated for every short history that can be built by making and undoing the given edits. Pass one
+// edit for each part of the policy (policy.Topic) that the function reads.
 func Compare(d *brokertest.Deployment, rule func(policy.Chain) any, edits ...Edit) {
 	d.T.Helper()
 	all := allTopics(d.Chain.Current())
@@ -96,9 +97,10 @@ func allTopics(doc *policy.Document) []policy.Topic {
 	return all
 }
 
-// withTopics returns a copy of the chain in which every revision claims to have changed exactly the given parts of the
-// policy. Passing all topics thus disables the skipping of revisions. It works by editing the bytes from policy.Save,
-// so that production code needs no test-only switch.
+// withTopics returns a copy of the chain in which every revision is marked as having changed exactly the given topics
+// (parts of the policy). If all topics are passed, every revision looks relevant, so none is skipped.
+//
+// The copy is made by editing the output of policy.Save, so that production code needs no test-only switch.
 func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic) policy.Chain {
 	saved := policy.Save(c)
 	header, body, _ := strings.Cut(string(saved[:len(saved)-crc32.Size]), "\n")
@@ -118,7 +120,7 @@ func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic)
 	}
 
 	for !in.Empty() {
-		copyBytes(len(statement.Hash{}) + 1 + 3) // the hash, the authority and the size
+		copyBytes(len(statement.Hash{}) + 1 + 3) // the revision's hash, who authorized it (1 byte) and its size (3 bytes)
 		copyField()                              // the payload
 		var lines cryptobyte.String
 		in.ReadUint24LengthPrefixed(&lines)
@@ -137,8 +139,8 @@ func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic)
 	return loaded
 }
 
-// replaceTopics rewrites a saved revision's list of changed topics, which has one topic per line. It keeps the lines
-// that store data as well, such as a key's owner.
+// replaceTopics replaces the list of topics that a saved revision has changed. The list has one topic per line. Some
+// lines also carry a value, such as the owner of a key, and those lines are kept.
 func replaceTopics(lines string, topics []policy.Topic) (replaced []byte) {
 	for line := range strings.SplitSeq(lines, "\n") {
 		if !strings.HasSuffix(line, " ") || strings.HasPrefix(line, "pins ssh-") {

@@ -19,7 +19,7 @@ func Role(change func(*policy.Role)) Edit {
 	}
 }
 
-// Pool changes a pool of brokertest.NewWithPools.
+// Pool returns an edit that changes one of the pools that brokertest.NewWithPools creates.
 func Pool(name statement.PoolName, change func(*policy.Pool)) Edit {
 	return func(doc *policy.Document) {
 		pool := doc.Pools[name]
@@ -28,8 +28,9 @@ func Pool(name statement.PoolName, change func(*policy.Pool)) Edit {
 	}
 }
 
-// Selecting lists three edits that bring hosts into the role db-admin: widening the role to all hosts, relabelling the
-// pool app, and relabelling the host db1. The pool and the host must start with the label tier=web.
+// Selecting lists three edits that each make the role db-admin select more hosts. The first widens the role to all
+// hosts. The other two give the label tier=db to the pool "app" and to the host db1, which must both start with
+// tier=web.
 var Selecting = []Edit{
 	Role(func(r *policy.Role) { r.Hosts = policy.Selector{Any: true} }),
 	Pool("app", func(p *policy.Pool) { p.Labels = map[string]string{"tier": "db"} }),
@@ -38,18 +39,19 @@ var Selecting = []Edit{
 	},
 }
 
-// Operator makes erin an operator.
+// Operator is an Edit that adds the test user erin to the policy's operators.
 func Operator(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "erin"} }
 
-// Pins changes the policy's Pins section, by adding a dummy entry for erin's key. It does nothing while erin is an
-// operator, because pins are meant for the keys of former operators.
+// Pins is an Edit that adds a dummy entry for erin's key to doc.Pins, the list of former operators' messages that stay
+// valid. It does nothing while erin is still an operator.
 func Pins(doc *policy.Document) {
 	if !doc.MayBe(statement.Operator, "erin") {
 		doc.Pins = map[statement.Key][]policy.Pin{doc.People["erin"].Keys[0]: {"AAAAAAAAAAAAAAAAAAAAAA"}}
 	}
 }
 
-// Custodians sets the custodians, of whom two are needed. Each has the key signtest.Ed25519 of their name.
+// Custodians returns an edit that sets up break-glass access for the named custodians. A login needs two of them. Each
+// custodian's key is signtest.Ed25519(name).
 func Custodians(names ...policy.CustodianName) Edit {
 	return func(doc *policy.Document) {
 		keys := map[policy.CustodianName]statement.Key{}

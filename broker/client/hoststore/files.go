@@ -20,9 +20,11 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// The store is kept in two identical files, File and copyFile. When a file grows large, its lines move to a base file
-// beside it, and the file keeps only later changes. One copy is replaced at a time, so the other is intact for readers
-// and after a crash.
+// The store has two identical copies, File and copyFile. They are written one after the other, so one copy is always
+// intact, both for concurrent readers and after a crash.
+//
+// When a copy such as "hostdb" grows large, its lines move to a base file, "hostdb.base". From then on, "hostdb" holds
+// only the later changes.
 const (
 	File       = "hostdb"
 	copyFile   = "hostdb-copy"
@@ -30,9 +32,9 @@ const (
 	lockFile   = "hostdb.lock" // empty until the first save, to distinguish a new store from a lost one
 
 	versionKey = "version" // the key of the store's version, which grows with each save
-	baseKey    = "base"    // the version of the base file, if there is one
+	baseKey    = "base"    // the key under which a copy records which version of the base file it needs
 
-	// Changes are merged into the base file once they exceed mergeSize plus 1/mergeRatio of its size.
+	// Changes are merged into the base file once they take up more than mergeSize + baseFileSize/mergeRatio bytes.
 	mergeSize  = 64 << 10
 	mergeRatio = 64
 )
@@ -63,10 +65,11 @@ type replica struct {
 	version       string
 	base, changes *io.SectionReader
 	isDamaged     bool
-	wantedBase    string // for a damaged copy, the version of the base file that it refers to
+	wantedBase    string // the version of the base file that this copy needs; set only if the copy is damaged
 }
 
-// Unsaved holds the changes that could not be written. They apply until another program changes the files.
+// Unsaved holds changes that Save could not write to disk. Pass it to Open or Edit to keep using those changes. They
+// are discarded once another program has changed the store's files.
 type Unsaved struct {
 	version string
 	changes *io.SectionReader
@@ -76,7 +79,7 @@ type Unsaved struct {
 func Open(dir string, unsaved *Unsaved) *Store {
 	if unsaved == nil && isNew(dir) && hasContent(dir, legacyFile) {
 		s := Edit(dir, nil)
-		unsaved, _ = s.Save() // if saving fails, the next writer reports the error
+		unsaved, _ = s.Save() // on failure, use the imported data from memory; the next writer reports the error
 		s.Close()
 	}
 	if unsaved == nil {
@@ -137,9 +140,9 @@ func (s *Store) open(unsaved *Unsaved) {
 	}
 }
 
-// openReplicas opens both copies of the store. Readers take no lock, so a copy can look damaged just because a writer
-// is replacing its files. If both copies look damaged, it retries, and believes the damage only when two attempts in a
-// row give the same result.
+// openReplicas opens both copies of the store, and retries if both look damaged. Readers take no lock, so a copy can
+// look damaged just because a writer is replacing its files. The retries stop when two attempts in a row give the same
+// result, which means that the damage is real.
 func (s *Store) openReplicas() []replica {
 	var before []replica
 	for {
@@ -200,7 +203,8 @@ func (r replica) read(prefix string) (found lines, isIntact bool) {
 	return found, !r.isDamaged && found.readFrom(r.base, prefix) && found.readFrom(r.changes, prefix)
 }
 
-// read returns the lines that start with a prefix, without pending changes. After Preload it returns all lines.
+// read returns the stored lines whose keys start with a prefix. It ignores the caller's changes in s.pending. After
+// Preload, it ignores the prefix and returns all lines.
 func (s *Store) read(prefix string) lines {
 	if s.preloaded != nil {
 		return s.preloaded
@@ -251,8 +255,9 @@ func (s *Store) list(prefix string) lines {
 	return found
 }
 
-// Save writes the changes and repairs a damaged copy. If it fails, it returns the changes, for the next Open or Edit.
-// Only Close may follow it.
+// Save writes the caller's changes to disk, and repairs a damaged copy of the store. If writing fails, Save returns the
+// changes, so that the caller can pass them to the next Open or Edit. After Save, the only method that may be called is
+// Close.
 func (s *Store) Save() (*Unsaved, error) {
 	changes := lines{}
 	changes.readFrom(s.unsaved, "")
@@ -303,7 +308,9 @@ func (s *Store) write(changes lines) error {
 		path := filepath.Join(s.dir, r.name)
 		write := atomicfile.WriteNoDirSync
 		if base != nil {
-			write = atomicfile.Write // sync the directory, so that a power cut cannot leave both copies with the wrong base file
+			// Sync the directory after each write, so that the files reach the disk in order. A power cut could
+			// otherwise leave both copies with the wrong base file.
+			write = atomicfile.Write
 			if err := write(path+baseSuffix, base, 0o600); err != nil {
 				return err
 			}

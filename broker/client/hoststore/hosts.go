@@ -11,10 +11,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The key prefixes of the index lines, which are derived from the Hosts table.
+// For each saved host, the store also holds index entries for fast lookups. These are the prefixes of their keys.
 const (
 	aliasKey   = "alias:"   // followed by ALIAS,NAME; an alias is a name, an address, or a non-pool host's SSH key
-	summaryKey = "summary:" // followed by NAME; the value is the host's Summary, separated by tabs
+	summaryKey = "summary:" // followed by the host's name; the value has the fields of Summary, separated by tabs
 )
 
 // Summary holds the facts about a saved host that are available without decoding its signed messages.
@@ -123,8 +123,8 @@ func (s *Store) Summaries(prefix string) (all []Summary) {
 	return all
 }
 
-// Enrolled returns the hosts saved in a directory whose names start with a prefix, without removed ones, sorted. It is
-// for suggestions and file names. A store that cannot be read has no hosts.
+// Enrolled reads the store in dir, and returns the enrolled hosts whose names start with prefix, sorted by name. It
+// returns no hosts if the store is unreadable. The result is meant only for suggesting host names and for naming files.
 func Enrolled(dir, prefix string) []Summary {
 	s := Open(dir, nil)
 	defer s.Close()

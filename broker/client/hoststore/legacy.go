@@ -18,8 +18,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// legacyFile has the hosts of releases up to 0.4.0, as lines "NAME,ADDRESS,… PROOF". Since 0.4.0 it also has an index,
-// whose keys start with "~", and ends with a hash under the key "~~".
+// legacyFile is the file in which releases up to 0.4.0 saved hosts. Each host is a line of the form "NAME,ADDRESS,…
+// PROOF". Release 0.4.0 added index lines, which start with "~", and a final line with a hash, which starts with "~~".
 const legacyFile = "hosts"
 
 // importLegacy reads the files of releases up to 0.4.0. Like those releases, it skips what it cannot parse. The files
@@ -42,8 +42,8 @@ func (s *Store) importLegacy() {
 		case strings.HasPrefix(pattern, "~"), values == "-\n": // skip index lines and deleted hosts
 		case values == "\n":
 			state.Pools = append(state.Pools, policy.NamePattern(pattern))
-		// Import the host, unless the old file's index lists different addresses for its name. Such a line is left over
-		// from an earlier machine with that name.
+		// Import this line only if it agrees with the old file's index, or the index has no entry for the host. A line
+		// with other addresses is left over from an earlier machine with the same name.
 		case indexed == "" || strings.HasPrefix(indexed, key+"\t"):
 			s.importHost(names, values)
 		}
@@ -108,8 +108,8 @@ func importTable[V any](s *Store, table Table[statement.HostName, V], file strin
 	}
 }
 
-// legacyLines parses a file of "KEY VALUE" lines from an earlier release. If a key appears on several lines, its values
-// are concatenated, each with its newline.
+// legacyLines parses a file of "KEY VALUE" lines that an earlier release wrote. Each value keeps its trailing newline.
+// If a key appears on several lines, the values are concatenated.
 func (s *Store) legacyLines(file string) lines {
 	all := lines{}
 	for line := range strings.Lines(s.legacyText(file)) {

@@ -7,8 +7,11 @@ import (
 	"sync/atomic"
 )
 
-// lastOpened is the intact store that this program last opened for reading. Later readers share its files until one of
-// them changes. It holds no lock, and the garbage collector closes its files when no reader has them any more.
+// lastOpened caches the most recent undamaged store that was opened for reading. Later readers reuse its open files for
+// as long as those files are unchanged.
+//
+// The cached store never needs closing. It holds no lock, and the garbage collector closes its files once no reader
+// uses them.
 var lastOpened atomic.Pointer[Store]
 
 // openShared opens the store for reading, and reuses the files of lastOpened if they have not changed. It never keeps

@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// lines maps keys to values for one layer of the store. An empty value deletes the key from the layers below.
+// lines holds the keys and values of one layer of the store, such as the base file or the later changes. Newer layers
+// override older layers, and an empty value marks a key as deleted.
 type lines map[string]string
 
 const (
@@ -51,8 +52,8 @@ func (l lines) encode() []byte {
 	return text
 }
 
-// readFrom adds the lines of an encoded file that start with a prefix, which it finds by binary search. It reports
-// whether all that it read was intact. A nil file is empty.
+// readFrom copies a file's entries into l if their keys start with prefix. The file is sorted, so they are found by
+// binary search. The result is false if a damaged line was read. A nil file is treated as empty.
 func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
 	if file == nil {
 		return true
@@ -64,8 +65,8 @@ func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
 		middle := (offset + high) / 2
 		r.Reset(io.NewSectionReader(file, middle, file.Size()))
 		skipped := len(readLine(r))
-		// The binary search does not verify checksums. That is safe, because the second loop verifies every line that
-		// it reads, starting with the line that the search found.
+		// Checksums are not verified during the binary search. If a damaged line misleads the search, the loop below
+		// still notices: it starts at the line that the search found, and verifies every line that it reads.
 		start, err := r.Peek(checksumSize + len(prefix))
 		if err == nil && string(start[checksumSize:]) < prefix {
 			offset = middle + int64(skipped)

@@ -25,8 +25,8 @@ import (
 type Table[K ~string, V any] string
 
 const (
-	// Hosts holds the saved hosts, and must be changed only with ReplaceHost. A removed non-pool host is kept, so that
-	// an older enrolment cannot take its name.
+	// Hosts holds the saved hosts by name. Change it only with ReplaceHost. A non-pool host stays in the table after
+	// its removal, so that a broker cannot present an older enrolment for the same name.
 	Hosts Table[statement.HostName, *Host] = "host:"
 	// Removals has operators' removals, by the machine's identity.
 	Removals Table[statement.Key, *statement.Proof] = "removal:"
@@ -35,8 +35,9 @@ const (
 	// RemovedTokens maps the name of a removed pool host to the time at which its enrolment token was issued. If
 	// several machines with that name were removed, it holds the latest such time.
 	RemovedTokens Table[statement.HostName, statement.Time] = "token:"
-	// LeftPool holds the hosts that have left their pool since the last full host list (see State.PoolsListed). The
-	// value is the host's enrolment time, so that a broker cannot present the same enrolment again.
+	// LeftPool maps the name of each host that has left its pool to the time of the host's enrolment. The client uses
+	// that time to refuse the same enrolment if a broker presents it again. Hosts that left before the last full host
+	// list are covered by State.PoolsListed instead.
 	LeftPool Table[statement.HostName, statement.Time] = "left:"
 	// Rejected is the set of hosts whose data from a broker failed verification. The client fetches these hosts again
 	// later.
@@ -45,14 +46,15 @@ const (
 	states Table[string, State] = "state"
 )
 
-// Former is a removed machine, which custodians may still need to reach. If the client never saw it enrolled, it has
-// only the fields of the removal.
+// Former describes a removed machine. It is saved because custodians may still need break-glass access to the machine.
+// If the client never saw the machine's enrolment, Pool, Labels, Addresses and Keys are empty.
 type Former struct {
 	Identity statement.Key    `json:"identity"`
 	By       statement.Person `json:"by"`
 	At       statement.Time   `json:"at"`
 	Why      string           `json:"why"`
-	// The policy revision at the time of removal, which is the last revision that the machine knows.
+	// Revision is the number of the policy revision that was current when the machine was removed. The machine has
+	// received no later revision.
 	Revision uint64 `json:"revision"`
 
 	Pool      statement.PoolName `json:"pool"`
@@ -67,18 +69,21 @@ type State struct {
 	// Pools holds the pools' name patterns, such as web-*. Their only use is to let ssh recognise the name of a pool
 	// host that the client has not fetched yet.
 	Pools []policy.NamePattern
-	// Addresses is the policy's host_addresses at the time when the saved hosts' Names were last updated.
+	// Addresses is a copy of the policy's host_addresses setting, as it was last applied to the saved hosts. The client
+	// compares it with the current policy to find hosts whose addresses have changed.
 	Addresses map[statement.HostName][]string `json:",omitempty"`
-	// Listed is the newest policy revision under which the whole list was verified; 0 if it never was.
+	// Listed is the policy revision under which the client last verified the full list of hosts, or 0 if it never did.
 	Listed uint64
-	// KnewFleet says that a full host list was saved at some time. Releases before 0.3.0 did so without setting Listed.
+	// KnewFleet is true if the client has ever saved the full list of hosts. The Listed field is not enough to tell,
+	// because releases before 0.3.0 did not set it.
 	KnewFleet bool
-	// PoolsListed is a cutoff: the client refuses an unknown pool host whose enrolment is older. This keeps brokers
-	// from bringing back a host that has left, without the client having to remember every such host.
+	// PoolsListed keeps brokers from bringing back a pool host that has left. The client refuses an unknown pool host
+	// that enrolled before this time, and so need not remember every host that ever left.
 	//
-	// The value is the time of the newest pool enrolment in the last full host list that was accepted completely.
-	// Brokers accept an enrolment only within a minute of signing, so a host with an older enrolment was either on that
-	// list or had already left.
+	// The time is updated whenever the client fetches the full host list and accepts every host in it. It becomes the
+	// time of the newest pool enrolment in that list. A host that enrolled earlier was either in the list or had
+	// already left. Its enrolment cannot have arrived later, because brokers accept an enrolment only within a minute
+	// of signing.
 	PoolsListed statement.Time
 	// Old removals of pool hosts are deleted from the store. PrunedUntil is the latest expiry time (NotAfter) among the
 	// deleted removals.
@@ -91,7 +96,7 @@ type State struct {
 type Progress struct {
 	Revision uint64          `json:"revision"` // the policy revision at the last fetch
 	Position api.LogPosition `json:"position"` // all changes before this position have been fetched
-	Version  statement.Hash  `json:"version"`  // the version of the last full list, if brokers send versions
+	Version  statement.Hash  `json:"version"`  // the hash of the last full host list; zero if the brokers send no such hash
 	IsLarge  bool            `json:"large"`    // the saved hosts may be only some of the enrolled ones
 }
 

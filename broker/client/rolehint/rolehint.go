@@ -15,10 +15,11 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// ForAccount returns a helpful error if the user typed an account name instead of a role. The error names the roles
-// that give that account on all the hosts, by login or sudo. If the user is eligible for some of these roles, it names
-// only those. ForAccount returns nil if there is no such role. A host's Labels may be nil if the caller does not know
-// them.
+// ForAccount helps a user who typed an account name, such as postgres, where a role was expected. It returns an error
+// that suggests the roles that give login or sudo access to that account on all the given hosts. If the user is
+// eligible for some of those roles, only these are suggested. The result is nil if no role gives such access.
+//
+// Leave a host's Labels field nil if its labels are unknown.
 func ForAccount(doc *policy.Document, person statement.Person, typed statement.RoleName,
 	hosts ...broker.Host) *broker.Error {
 	roles := slices.DeleteFunc(doc.RolesGiving(statement.Account(typed), policy.Selector{Any: true}),

@@ -64,8 +64,8 @@ func ReadSignIn(doc *policy.Document, h statement.Head, key statement.Key) (*pol
 // maxBackdated is how much later a token's login time (auth_time) may be than its issue time (iat). Entra ID backdates
 // iat by five minutes, so its logins appear to happen after the token was issued.
 //
-// The later time is used only to judge how recent the login is. The session's end is still computed from the earlier
-// time, as in older policy formats, so that upgrading the format does not lengthen any grant.
+// In that case, auth_time is used only to judge how recent the login is. The session's end is computed from iat, as in
+// older policy formats, so that upgrading the format does not lengthen any grant.
 const maxBackdated statement.Seconds = 5 * 60
 
 func sessionLength(doc *policy.Document, s *policy.SignIn) statement.Seconds {
@@ -100,5 +100,5 @@ func checkClaims(issuer statement.IssuerName, claims idtoken.Claims, want map[st
 	return nil
 }
 
-// Shorten truncates a claim that goes into a refusal or a grant.
+// Shorten truncates a claim's value to a length that is safe to include in an error message or a grant.
 func Shorten(claim string) string { return fmt.Sprintf("%.*s", policy.MaxClaim, claim) }

@@ -21,7 +21,8 @@ func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, com
 	isOld := doc.V < policy.SSOVersion
 	s.Subject = claims.Text(issuer.Subject)
 	audience := claims.Texts("aud")
-	// With several audiences, only azp says which client the token was issued to.
+	// A token with several audiences needs an "azp" (authorized party) claim, which says which of those clients the
+	// token was issued to.
 	ambiguousAudience := len(audience) > 1 && (isOld || !claims.Has("azp"))
 	switch {
 	case issuer.Client == "":
@@ -73,8 +74,8 @@ func groupsIn(claims idtoken.Claims, path string, isOld bool) []string {
 	return slices.DeleteFunc(groups, func(group string) bool { return group == "" })
 }
 
-// readName sets the user's name and own account: from the policy if it lists the subject, and otherwise from the
-// claims.
+// readName sets the user's name and personal Unix account in s. If the token's subject belongs to a user in the policy,
+// both come from that user's entry. Otherwise they come from the token's claims.
 func readName(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, isOld bool) error {
 	if person, listed := doc.SubjectOwner(s.Issuer, s.Subject); listed {
 		s.Person = person
@@ -96,9 +97,11 @@ func readName(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, isO
 	return readAccount(s, doc, account, isOld)
 }
 
-// readAccount sets an SSO user's Unix account from the token's claim, or leaves it empty if the claim is unusable. It
-// refuses the login if the account belongs to a user in the policy. The SSO user would then be that same person, and
-// nobody may have two identities.
+// readAccount sets the Unix account of an SSO user whom the policy does not list. The account comes from the token, and
+// stays empty if that value is unusable.
+//
+// The login is refused if the account belongs to a user in the policy. The same person would then exist both as that
+// user and as a separate SSO user, and nobody may have two identities.
 func readAccount(s *policy.SignIn, doc *policy.Document, claimed string, isOld bool) error {
 	account, err := statement.ParseAccount(claimed)
 	owner, isTaken := doc.AccountOwner(account)

@@ -10,8 +10,11 @@ import (
 )
 
 // Verify checks the signature and claims of the SSO token in a message's header, and returns the login that the token
-// proves. The token must be bound to the key that signed the message, so a broker that has seen a token cannot use it
-// with its own key. Verify has no clock, so a caller that knows the time must also check the result's Until.
+// proves. The token must be bound to the key that signed the message, so that a broker that has seen a token cannot use
+// it with another key.
+//
+// Verify does not know the current time. A caller that does must also check that the login has not expired
+// (SignIn.Until).
 func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn, error) {
 	if _, err := KeyOfToken(c, h.SignIn); err != nil {
 		return nil, err
@@ -70,8 +73,9 @@ func ParseToken(doc *policy.Document, s statement.SignIn) (policy.Issuer, idtoke
 	return issuer, token, nil
 }
 
-// CheckDemands checks the SSO login of a requester or approver against what a role requires: the identity provider, MFA
-// there, and that the login is still fresh at the given time. s is nil if the message has no token.
+// CheckDemands checks a requester's or approver's SSO login s against a role's requirements. The role may require a
+// certain identity provider, or MFA at the provider. It may also require that this MFA is still recent at the given
+// time. s is nil if the message has no SSO token.
 func CheckDemands(role policy.Role, name statement.RoleName, factor policy.FactorKind, s *policy.SignIn,
 	at statement.Time) error {
 	providerAccepted := s != nil && (s.Machine || s.Issuer == role.SignIn)

@@ -58,7 +58,8 @@ func ParseKeySet(data []byte) ([]idtoken.Key, error) {
 	return slices.Compact(keys), nil
 }
 
-// webKey has the members of a JSON Web Key that we use. Others, such as x5c and x5t, are often malformed.
+// webKey holds only the fields of a JSON Web Key that we need. Other fields, such as x5c and x5t, are deliberately
+// ignored, because providers often publish malformed values for them.
 type webKey struct {
 	Type  string `json:"kty"`
 	ID    string `json:"kid"`

@@ -20,8 +20,8 @@ const AudienceVariable = "PIM_SSH_AUDIENCE"
 
 const (
 	timeout = time.Minute // the command is killed after this time, so that it cannot hang its caller
-	// maxOutput is larger than any valid token. An oversized token thus reaches the verifier, whose error states the
-	// token's real size.
+	// maxOutput limits how much of the command's output is read. It is deliberately higher than the limit for tokens. A
+	// token that is too large then fails later, during verification, with an error that states its real size.
 	maxOutput = 64 << 10
 	maxShown  = 500
 )

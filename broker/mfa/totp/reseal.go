@@ -20,8 +20,8 @@ func RecipientOf(broker statement.Key) Recipient {
 	return Recipient("\n-> ssh-ed25519 " + base64.RawStdEncoding.EncodeToString(sum[:4]) + " ")
 }
 
-// In reports whether an encrypted seed's header lists this recipient. It needs no private key, and does not prove that
-// the recipient can decrypt the seed.
+// In reports whether a TOTP seed appears to be encrypted for this broker. It only searches the unencrypted header, so
+// it needs no private key, but it does not prove that the broker can decrypt the seed.
 func (r Recipient) In(sealed []byte) bool { return bytes.Contains(sealed, r) }
 
 // Reseal decrypts a user's seed with the first key that works, and encrypts it for the given brokers. It returns

@@ -20,12 +20,12 @@ func Of(doc *policy.Document, now statement.Time) Analysis { return Analysis{doc
 
 func (a Analysis) roleNames() []statement.RoleName { return slices.Sorted(maps.Keys(a.doc.Roles)) }
 
-// role is a policy.Role together with the users and groups whose eligibility for it can still be used.
+// role is a policy.Role together with the users and groups who can request it now or in the future.
 type role struct {
 	policy.Role
 	doc        *policy.Document
 	name       statement.RoleName
-	requesters []policy.Name // users and groups who need the role's approvals and MFA
+	requesters []policy.Name // eligible users and groups, whose requests are subject to approval and MFA
 	active     []policy.Name // preapproved users and groups, who need neither approval nor MFA
 }
 
@@ -33,7 +33,7 @@ func (a Analysis) role(name statement.RoleName) role {
 	return a.roleOn(name, policy.Selector{Any: true})
 }
 
-// roleOn returns a role as it applies on the selected hosts, ignoring eligibility that is limited to other hosts.
+// roleOn returns the named role, with only the requesters who are eligible on at least one of the given hosts.
 func (a Analysis) roleOn(name statement.RoleName, hosts policy.Selector) role {
 	r := role{Role: a.doc.Roles[name], doc: a.doc, name: name}
 	usable := func(all []policy.Eligibility) (names []policy.Name) {
@@ -52,7 +52,7 @@ func (a Analysis) roleOn(name statement.RoleName, hosts policy.Selector) role {
 // mayOverlap reports whether a host could exist that all the selectors select.
 func (a Analysis) mayOverlap(all ...policy.Selector) bool {
 	var names []statement.HostName
-	labels := map[string]string{} // an operator may enrol a host with any labels
+	labels := map[string]string{} // try a host with all selectors' labels; an operator could enrol such a host
 	for _, s := range all {
 		names = append(names, s.Names...)
 		maps.Copy(labels, s.Labels)
@@ -70,7 +70,7 @@ func (a Analysis) mayOverlap(all ...policy.Selector) bool {
 	})
 }
 
-// demand is what a role requires of a listed user's request or approval.
+// demand describes how a user in the policy must authenticate in order to request or approve a role.
 type demand struct {
 	securityKey bool
 	ssoWithMFA  bool
@@ -96,7 +96,8 @@ func (d demand) isMetBy(isSecurityKey bool) bool {
 	return !d.needsSSO() && (isSecurityKey || !d.securityKey)
 }
 
-// issuersFor returns the issuers at which a listed user can log in to meet a demand for SSO.
+// issuersFor returns the identity providers through which a user in the policy could meet the requirements d. It
+// returns nil if d does not require SSO.
 func (r role) issuersFor(person statement.Person, d demand) (issuers []statement.IssuerName) {
 	if !d.needsSSO() || (d.securityKey && !r.doc.HasSecurityKey(person)) {
 		return nil
@@ -110,7 +111,7 @@ func (r role) issuersFor(person statement.Person, d demand) (issuers []statement
 	return issuers
 }
 
-// requester is somebody who can make a request that needs the role's approvals.
+// requester is a user, SSO group or workload identity that can request the role, and is not preapproved.
 type requester struct {
 	name policy.Name
 	// The longest that this requester's request can stay pending and still be granted. Fallback approvers may approve
@@ -118,8 +119,9 @@ type requester struct {
 	waits statement.Seconds
 }
 
-// waitsWith returns the longest that a request can wait for approval before the requester's SSO token expires. That is
-// slightly more than the token's lifetime, because the token may be dated up to MaxAhead after the request.
+// waitsWith takes the length of an SSO session, and returns how long a request can stay pending before that session
+// expires. The result is slightly longer than the session. To allow for clock skew, the login may be dated up to
+// MaxAhead after the request.
 func waitsWith(lasts statement.Seconds) statement.Seconds { return lasts + statement.MaxAhead - 1 }
 
 // providedRequesters returns the directory groups and workload identities that can request the role.
@@ -134,7 +136,7 @@ func (r role) providedRequesters() (all []requester) {
 	return all
 }
 
-// allRequesters returns providedRequesters, and the listed users who can request the role.
+// allRequesters returns the SSO groups, workload identities and listed users that can request the role.
 func (r role) allRequesters() []requester {
 	all := r.providedRequesters()
 	d := r.demandOfRequesters()
@@ -157,8 +159,8 @@ func longestWait(requesters []requester) (waits statement.Seconds) {
 	return waits
 }
 
-// approversOf returns who can approve the given parts of the quorum, including the fallback approvers that apply to a
-// request of this age.
+// approversOf returns the users and groups who can approve for the given parts of the quorum. Fallback approvers are
+// included if a request of this age has waited long enough for them.
 func (r role) approversOf(age statement.Seconds, parts ...policy.Part) (names []policy.Name) {
 	for _, part := range parts {
 		names = append(names, part.From...)
@@ -171,7 +173,7 @@ func (r role) approversOf(age statement.Seconds, parts ...policy.Part) (names []
 	return names
 }
 
-// approvalsFrom returns how many of a quorum's required approvals the given listed users could provide for one
+// approvalsFrom returns how many of the required approvals the given users could give to a request from the given
 // requester.
 func (r role) approvalsFrom(people []statement.Person, parts []policy.Part, of requester) int {
 	return policy.Filled(parts, people, func(person statement.Person, part policy.Part) bool {
@@ -179,8 +181,8 @@ func (r role) approvalsFrom(people []statement.Person, parts []policy.Part, of r
 	})
 }
 
-// mostApprovalsFrom returns the largest number of the role's required approvals that the given users could provide for
-// a single request, whoever the requester is.
+// mostApprovalsFrom returns how many of a request's required approvals the given users could give at most. That depends
+// on who makes the request, so it tries each possible requester.
 func (r role) mostApprovalsFrom(people []statement.Person) (most int) {
 	if len(people) == 0 {
 		return 0
@@ -189,8 +191,8 @@ func (r role) mostApprovalsFrom(people []statement.Person) (most int) {
 	for _, of := range r.allRequesters() {
 		most = max(most, r.approvalsFrom(people, parts, of))
 		if of.waits >= r.Pending && !slices.Contains(people, statement.Person(of.name)) {
-			// This requester is the best case: their request can wait for every fallback approver, and they are not one
-			// of the approvers themselves.
+			// No other requester can give a higher count. This request can stay pending until all fallback approvers
+			// may approve, and none of the given users is excluded for being the requester.
 			break
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Pairs returns the pairs of issuers that could obtain a role together although neither could alone, sorted.
+// Pairs returns the pairs of identity providers for which an attacker could obtain the role by compromising both, but
+// not by compromising just one. The result is sorted.
 func (a Analysis) Pairs(name statement.RoleName) (pairs [][2]statement.IssuerName) {
 	r := a.role(name)
 	needHelp := slices.DeleteFunc(a.issuerNames(), func(issuer statement.IssuerName) bool {

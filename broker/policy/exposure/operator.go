@@ -15,13 +15,16 @@ type Management string
 const (
 	ManagesNever Management = "never" // the key lacks the MFA that operators need
 	ManagesAlone Management = "alone"
-	// ManagesWithGrant means that the key's owner is an operator only during a grant of an operator role, and the key
-	// alone cannot obtain that grant. Only brokers check whether such a grant is active.
+	// ManagesWithGrant means that the key can perform these tasks only while its owner has a grant for an operator
+	// role. A thief could not get that grant with this key alone. Note that only brokers check whether the grant is
+	// active.
 	ManagesWithGrant Management = "with-grant"
 )
 
-// OperatorKey is what one stolen key of an operator could do, including what its owner may do as a user or a steward.
-// Every such key can block users and revoke grants. A security key is taken to be stolen together with its PIN.
+// OperatorKey describes what a thief could do with one of an operator's keys. That includes the owner's rights as an
+// ordinary user or as a steward. The thief of a security key is assumed to know its PIN.
+//
+// There are no fields for blocking users and revoking grants, because every operator's key can do those.
 type OperatorKey struct {
 	Person statement.Person `json:"person"`
 	// SecurityKey is true if this entry describes the user's security keys, and false if it describes their other keys.

@@ -7,16 +7,18 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Page describes what a compromised mobile approval server could do to one role. The server is assumed to be able to
-// sign with every passkey, by misusing a user's tap or by substituting its own key at enrolment. The policy does not
-// show whether a passkey is synced, so every passkey is counted as a security key.
+// Page describes what a compromised mobile approval server could do to one role.
+//
+// The analysis assumes that the server can sign with every user's passkey. It could trick the user into signing another
+// message, or substitute its own key when the passkey is enrolled. Every passkey is also assumed to pass as a security
+// key. A passkey that is synced between devices would not, but the policy does not show which passkeys are synced.
 type Page struct {
-	Approves int // how many approvals of one request the server could give
-	// Revokes is true if the server could revoke the role's grants. If an approver has a passkey, the server could also
-	// deny requests.
+	Approves int // how many approvals the compromised server could forge for one request
+	// Revokes is true if the compromised server could revoke the role's grants, with the passkey of an approver,
+	// operator or steward. With an approver's passkey, it could also deny requests.
 	Revokes bool
-	// OpensWith lists the identity providers that could obtain the role together with the server, but not alone. It is
-	// sorted.
+	// OpensWith is a sorted list of identity providers. Compromising one of them is not enough to obtain the role, but
+	// compromising the mobile approval server as well would be.
 	OpensWith []statement.IssuerName
 }
 

@@ -81,8 +81,9 @@ func (a Analysis) RequestsAs(name statement.RoleName, issuer statement.IssuerNam
 	return a.controlledWith(issuer).among(a.doc, slices.Concat(r.requesters, r.active))
 }
 
-// exposureTo returns what an attacker who controls the given identity providers could do to the role. The last argument
-// is the longest that any request for the role can stay pending, which decides which fallback approvers count.
+// exposureTo returns what an attacker who controls the given identity providers could do to the role. The argument
+// "waits" is the longest that a request for the role can stay pending. Fallback approvers count only if they may
+// approve within that time.
 func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 	p.Opens = r.opensFor(held)
 	p.Asks = p.Opens || len(r.requestersOf(held)) > 0
@@ -124,8 +125,8 @@ func (r role) requestersOf(held issuers) []requester {
 	})
 }
 
-// partsBeyond returns the parts of the quorum that an attacker who controls the given identity providers could not
-// approve. The request's age decides which fallback approvers count.
+// partsBeyond returns the parts of the quorum for which an attacker who controls the given identity providers could not
+// forge approvals. Fallback approvers count if a request of the given age has waited long enough for them.
 func (r role) partsBeyond(held issuers, age statement.Seconds) []policy.Part {
 	return slices.DeleteFunc(r.Quorum(), func(part policy.Part) bool {
 		return len(held.among(r.doc, r.approversOf(age, part))) > 0
@@ -164,7 +165,8 @@ type Pool struct {
 	Roles []statement.RoleName `json:"roles"`
 }
 
-// Pools returns the pools that issuers could enrol machines in, sorted by pool and issuer.
+// Pools returns the pools in which a compromised identity provider could enrol its own machines, sorted by pool and
+// then by provider.
 func (a Analysis) Pools() (all []Pool) {
 	for _, name := range slices.Sorted(maps.Keys(a.doc.Pools)) {
 		pool := a.doc.Pools[name]

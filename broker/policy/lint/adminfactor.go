@@ -8,7 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// adminFactors warns if stewards or operators need weaker MFA than a role does, or cannot meet their own requirement.
+// adminFactors warns if the MFA that stewards or operators must use is weaker than the MFA that some role requires. It
+// also warns if they must use a security key, but some of them have none.
 func (l *linter) adminFactors() {
 	stewards := l.doc.Stewards
 	stewardsAt := []string{"stewards", "second_factor"}

@@ -62,7 +62,8 @@ func givesEverything(command string) string {
 	return program + " " + why
 }
 
-// PatternWarning returns a warning if an exemption's command pattern allows more than it appears to, and "" otherwise.
+// PatternWarning checks a pattern for sudo commands that are exempt from needing a grant. It returns a warning if the
+// pattern allows more than it appears to, and "" otherwise.
 func PatternWarning(p policy.Pattern) string {
 	if why := givesEverything(string(p)); why != "" {
 		return "this allows any command, because " + why
@@ -70,8 +71,9 @@ func PatternWarning(p policy.Pattern) string {
 	return p.Warning()
 }
 
-// envGives explains how a sudo rule for env allows any command, or returns "". Some variables, such as LD_PRELOAD, can
-// make any program do anything.
+// envGives checks the arguments of a sudo rule for the env program. If the rule would let the user run arbitrary
+// commands, it returns an explanation, and otherwise "". Even setting a variable is a risk, because variables such as
+// LD_PRELOAD can make any program do anything.
 func envGives(args []string) string {
 	for i, arg := range args {
 		name, _, assigns := strings.Cut(arg, "=")
@@ -95,8 +97,9 @@ var systemctlVerbs = strings.Fields("start stop restart try-restart reload reloa
 // systemctlOptions are the options that are harmless with systemctlVerbs.
 var systemctlOptions = strings.Fields("--no-pager --quiet --now --no-block --full --all")
 
-// systemctlGives explains how a sudo rule for systemctl allows any command, or returns "". A safe rule names a harmless
-// verb and exact units.
+// systemctlGives checks the arguments of a sudo rule for systemctl. If the rule would let the user run arbitrary
+// commands, it returns an explanation, and otherwise "". A safe rule names a harmless verb and exact units, as in
+// "restart nginx".
 func systemctlGives(args []string) string {
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
 		return slices.Contains(systemctlOptions, arg)

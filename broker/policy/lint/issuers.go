@@ -20,7 +20,8 @@ const (
 // rotating lists the identity providers that rotate their signing keys automatically.
 var rotating = []string{github, google, "login.microsoftonline.com", "okta.com", "gitlab.com"}
 
-// changeableClaims are those that OpenID Connect lets a provider change, or give to somebody else later.
+// changeableClaims lists the claims that do not identify a user permanently. OpenID Connect allows a provider to change
+// their values, or to reassign a value to another user.
 var changeableClaims = strings.Fields("preferred_username email upn unique_name name nickname given_name family_name")
 
 // idClaims lists the claims of CI tokens that hold a name, such as a repository's, which someone else could register

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Warnings returns the Risks of a document, followed by the settings that would make ssh logins fail. The document must
-// pass Check.
+// Warnings returns all warnings about a policy: first the result of Risks, and then the settings that would make ssh
+// logins fail. The policy must already have passed Document.Check.
 func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 	l := &linter{doc: doc, warnings: Risks(doc, now)}
 	l.logins()
@@ -95,7 +95,8 @@ func (l *linter) stewards() {
 	}
 }
 
-// mixedCAs warns of Ed25519 CAs in a deployment that has chosen ECDSA.
+// mixedCAs warns if some brokers have an ECDSA CA key and others have an Ed25519 CA key. Hosts in FIPS mode refuse
+// certificates from the Ed25519 CAs.
 func (l *linter) mixedCAs() {
 	if l.doc.GrantKeyType() != statement.ECDSA {
 		return
@@ -122,8 +123,8 @@ func (l *linter) breakglass() {
 			"can become root on an enforcing host; add custodians")
 		return
 	case b == nil:
-		// Do not warn about the missing section. Policies from release 0.1.0 have none, and a new warning would make
-		// `policy check --strict` fail in existing scripts.
+		// A missing breakglass section gets no warning by itself. Policies from release 0.1.0 have no such section, and
+		// a new warning would make `policy check --strict` fail in existing scripts.
 		return
 	case b.IsOneKey():
 		l.warn(below(path, "needed"), "is 1: whoever steals that key can open every host, and without it break-glass is "+

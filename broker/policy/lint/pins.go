@@ -8,12 +8,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// UnpinnedKeys returns the current and former operator keys whose past signatures the next revision would no longer
-// accept, sorted. That happens if the key no longer belongs to an operator, or if operators now need stronger MFA.
-// Stewards should list (pin) such a key's genuine messages in the policy; see policy.Pin. Keys for which they have
-// already done so are left out.
+// UnpinnedKeys returns the operator keys whose past signatures would be in doubt under the next revision, sorted. That
+// happens if a key no longer belongs to an operator, or if operators now need stronger MFA.
+//
+// Stewards should confirm such a key's genuine messages by listing them in the policy (see policy.Pin). If they have
+// already done so, the key is left out.
 func UnpinnedKeys(chain policy.Chain, next *policy.Document) []statement.Key {
-	// For each operator key, a signature with the weakest MFA that any revision has accepted from it.
+	// For each operator key, find the weakest MFA that any revision has allowed it to sign with, and describe it as a
+	// Signer. If the next revision accepts that Signer, it accepts all of the key's past signatures.
 	weakest := map[statement.Key]statement.Signer{}
 	for _, span := range chain.Spans(1, policy.TopicAdmins, policy.TopicPins) {
 		doc, _ := chain.At(span.Last)

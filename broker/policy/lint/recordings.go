@@ -72,7 +72,8 @@ func (l *linter) unrecordedWay(account statement.Account, recorded policy.Role) 
 	return ""
 }
 
-// overlap reports whether two lists have a name in common, or a listed user once groups are expanded.
+// overlap reports whether two lists of users and groups have anyone in common. That is the case if a name appears in
+// both, or if a user in the policy belongs to both through groups.
 func (l *linter) overlap(a, b []policy.Name) bool {
 	people := l.doc.Members(b)
 	isInB := func(person statement.Person) bool { _, found := slices.BinarySearch(people, person); return found }

@@ -12,12 +12,14 @@ import (
 	"time"
 )
 
-// Actions is a mock of the token service of GitHub Actions. It follows GitHub's "OpenID Connect reference" and the
-// client in actions/toolkit (packages/core/src/oidc-utils.ts), and was not compared with the service. GitHub signs with
-// RS256; this signs with ES256, whose keys are quick to make, unless RotateTo says otherwise.
+// Actions is a mock of the OIDC token service of GitHub Actions. It is based on GitHub's "OpenID Connect reference" and
+// on the client in actions/toolkit (packages/core/src/oidc-utils.ts). It has not been compared with the real service.
+//
+// GitHub signs tokens with RS256. The mock uses ES256, whose keys are faster to generate. Call RotateTo to use another
+// key.
 type Actions struct {
 	*Server
-	jobs     map[string]Claims // by their bearer token
+	jobs     map[string]Claims // each job's claims, by the bearer token with which the job authenticates
 	failures int
 }
 
@@ -27,7 +29,8 @@ func NewActions(t testing.TB) *Actions {
 	return NewActionsOn(t, loopback(t))
 }
 
-// NewActionsOn starts the service on a TCP listener of one address.
+// NewActionsOn is like NewActions, but serves on the given listener. It must be a TCP listener that is bound to a
+// specific IP address.
 func NewActionsOn(t testing.TB, listener net.Listener) *Actions {
 	t.Helper()
 	a := &Actions{Server: newServer(t, listener, "/.well-known/jwks"), jobs: map[string]Claims{}}
@@ -45,14 +48,15 @@ func NewActionsOn(t testing.TB, listener net.Listener) *Actions {
 	return a
 }
 
-// Job returns the environment of a job with the permission id-token: write. Its tokens are those of a push to main in
-// the repository acme/shop, whose id is "42"; the claims replace and add to these.
+// Job returns the environment variables of a GitHub Actions job that has the permission "id-token: write". By default,
+// the job's tokens describe a push to the main branch of the repository acme/shop (ID "42"). The given claims override
+// or add to those defaults.
 func (a *Actions) Job(claims Claims) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	bearer := rand.Text()
 	a.jobs[bearer] = claims
-	// The toolkit appends "&audience=", so the address has a query.
+	// The URL must already have a query string, because GitHub's client (actions/toolkit) just appends "&audience=...".
 	return []string{"ACTIONS_ID_TOKEN_REQUEST_URL=" + a.URL + "/idtoken?api-version=2.0",
 		"ACTIONS_ID_TOKEN_REQUEST_TOKEN=" + bearer}
 }

@@ -40,7 +40,8 @@ func (s *Server) get(name, address string, redirect func(*http.Request, []*http.
 	return browser.Do(request)
 }
 
-// BrowserCommand returns a program for $BROWSER. It hands its argument to this process, which browses as the user.
+// BrowserCommand returns a command to put in $BROWSER. The command passes the URL that it is given back to the test
+// process, which opens the URL and logs in as the named user.
 func (s *Server) BrowserCommand(t testing.TB, name string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "browser")

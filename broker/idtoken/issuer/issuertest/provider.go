@@ -20,10 +20,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Client is the id of the provider's only client: a native application, with PKCE and any port on loopback.
+// Client is the only OAuth client ID that the mock provider knows. The client is registered as a native application: it
+// uses PKCE, and may redirect to any loopback port.
 const Client = "pim-ssh"
 
-// UnmetACR is a value of acr_values that no user can meet. The provider refuses it as RFC 9470, section 5, describes.
+// UnmetACR is an authentication level that no user can reach. If a client requests it in the acr_values parameter, the
+// provider returns the error from RFC 9470, section 5.
 const UnmetACR = "unmet"
 
 const (
@@ -35,11 +37,11 @@ const (
 
 // User is somebody in the provider's directory.
 type User struct {
-	Name    string   // the claim preferred_username
-	Subject string   // the claim sub; defaults to id-NAME
-	Groups  []string // the claim groups, left out if there are none
-	AMR     []string // the claim amr
-	Claims  Claims   // further claims
+	Name    string   // the token's "preferred_username" claim
+	Subject string   // the token's "sub" claim; defaults to "id-" + Name
+	Groups  []string // the token's "groups" claim; omitted if empty
+	AMR     []string // the token's "amr" claim, which lists the authentication methods used
+	Claims  Claims   // any other claims to put in the token
 
 	// AuthTime is when the user last authenticated. The provider renews it if it is zero or older than max_age.
 	AuthTime time.Time
@@ -51,7 +53,7 @@ type Provider struct {
 	openID *op.Provider
 
 	users    map[string]User
-	requests map[string]*authRequest // by id, until their code is redeemed
+	requests map[string]*authRequest // logins in progress, by ID; deleted once the client has fetched its token
 	amend    func(Claims)
 	secret   string
 }
@@ -98,7 +100,8 @@ func (p *Provider) Amend(amend func(Claims)) {
 	p.amend = amend
 }
 
-// RequireSecret makes the client send a secret with its code, as Google does.
+// RequireSecret makes the provider require a client secret when an authorization code is exchanged for a token, as
+// Google does.
 func (p *Provider) RequireSecret(secret string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -144,8 +147,8 @@ func (p *Provider) authenticate(request *authRequest, name string) bool {
 	return true
 }
 
-// token serves the token endpoint through zitadel. After SetClock or Amend, it edits the ID token and signs it again,
-// because zitadel only uses the real clock.
+// token serves the OAuth token endpoint with the zitadel/oidc library. If the test has called SetClock or Amend, the
+// library's ID token is then edited and signed again. The library itself can only use the real clock.
 func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	now, isReal := p.clock()
 	p.mu.Lock()

@@ -30,15 +30,17 @@ type Claims = map[string]any
 
 // Server is the part that all mock providers share: a URL, a TLS certificate, signing keys and a clock.
 type Server struct {
-	URL     string // the tokens' iss
+	URL     string // the provider's URL, which is also the "iss" claim of its tokens
 	KeysURL string
-	CA      string // in PEM; each server has its own
+	CA      string // this server's self-signed TLS certificate, in PEM
 
 	https   *httptest.Server
 	down    atomic.Bool
 	fetches atomic.Int64
 
-	mu   sync.Mutex        // guards the fields below and those of the type that embeds it; never held over a request
+	// This lock guards the fields below, and the fields of the mock that embeds this Server. It is never held for the
+	// duration of an HTTP request.
+	mu   sync.Mutex
 	keys []jose.JSONWebKey // private keys; the last one signs new tokens
 	now  func() time.Time  // nil means the real clock
 }
@@ -75,7 +77,8 @@ func (s *Server) serve(t testing.TB, handler http.Handler) {
 	t.Cleanup(s.https.Close)
 }
 
-// selfSigned returns a certificate that is valid by every clock that a test may set.
+// selfSigned returns a self-signed TLS certificate. It is valid from 1970 until a century from now, so that it works
+// with any fake clock.
 func selfSigned(t testing.TB, ip net.IP) tls.Certificate {
 	t.Helper()
 	key := newKey(t)

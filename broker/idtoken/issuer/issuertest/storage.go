@@ -42,7 +42,8 @@ func (s storage) AuthRequestByID(_ context.Context, id string) (op.AuthRequest, 
 	return s.p.request(id)
 }
 
-// AuthRequestByCode finds the request by its id, which zitadel has encrypted into the code.
+// AuthRequestByCode returns the login request for an authorization code. The zitadel library creates the code by
+// encrypting the request's ID.
 func (s storage) AuthRequestByCode(_ context.Context, code string) (op.AuthRequest, error) {
 	id, err := s.p.openID.Crypto().Decrypt(code)
 	if err != nil {

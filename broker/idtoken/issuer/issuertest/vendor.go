@@ -20,7 +20,8 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// Shape describes the documents of one vendor's identity provider, with the vendor's own URLs.
+// Shape describes what a real vendor's identity provider serves: its discovery document, its keys and its ID tokens.
+// The URLs in it are the vendor's real ones.
 type Shape struct {
 	Discovery Claims
 	// Keys maps each URL to templates for the JSON Web Keys that it serves. The mock adds the RSA modulus (n) and
@@ -31,11 +32,12 @@ type Shape struct {
 	Client, Secret string
 	Header         Claims              // the ID token's header; its kid selects the signing key
 	Token          Claims              // the ID token's claims; the mock adds iss and nonce
-	Times          map[string]int64    // further claims, in seconds from now
-	Scopes         map[string][]string // the claims of Token that are sent only with each scope
+	Times          map[string]int64    // time claims such as "exp", as offsets in seconds from now
+	Scopes         map[string][]string // for each scope, the claims that are sent only if it is requested
 }
 
-// Vendor is a mock that serves a Shape. It logs one user in, with the code flow and PKCE, and shows no login page.
+// Vendor is a mock that imitates a real vendor's identity provider, as described by a Shape. It supports the
+// authorization code flow with PKCE, and logs in a single user without showing a login page.
 type Vendor struct {
 	*Server
 	shape    Shape
@@ -178,7 +180,8 @@ func (s Shape) keySet(t testing.TB, templates []Claims) Claims {
 	return Claims{"keys": keys}
 }
 
-// rsaKeys are slow to generate, so all mocks share two of each size: one that signs, and one that does not.
+// rsaKeys caches RSA keys for all mocks, because they are slow to generate. There are two keys of each size. One signs
+// tokens, and the other stands in for all other keys in a provider's key set.
 var rsaKeys sync.Map
 
 func (s Shape) privateKey(t testing.TB, kid any) *rsa.PrivateKey {
