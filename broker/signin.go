@@ -9,12 +9,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Identify checks that a message was really signed by the user whom it names. The signing key or passkey must be listed
-// for that user in the policy, or be the key that the message's SSO token is bound to. Identify returns the SSO login,
-// or nil if there is no token. The caller must pass that result to Document.As before it checks what the user may do.
+// Identify checks that a message was really signed by the user whom it names. Either the policy must list the signing
+// key or passkey for that user, or the message must carry an SSO token that was issued for the key.
+//
+// It returns the details of the SSO login, or nil if there is no token. To check what the user may do, the caller must
+// use the view of the policy that Document.As returns for that login.
 //
 // Identify does not know the current time, and a signer can backdate a message. A caller that has a clock must
-// therefore also check that the login's Until time has not passed.
+// therefore also check that the SSO login has not expired (SignIn.Until).
 func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 	h := o.Body.Header()
 	if o.Signers[0].ByPasskey() {

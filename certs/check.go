@@ -22,8 +22,8 @@ const PermitPTY = "permit-pty"
 
 // Want is what a certificate must have. Its zero value matches no certificate.
 type Want struct {
-	Principal string          // the certificate's only principal, pim-g-<stem>
-	Keys      []statement.Key // the keys that the holder listed in signed messages
+	Principal string          // the certificate's only principal: "pim-" followed by the grant ID
+	Keys      []statement.Key // the keys that may be certified, from the grant holder's signed messages
 	From      statement.Time  // the grant's window; the certificate must not be valid outside it
 	Until     statement.Time
 	CAs       []statement.Key // the CA keys of the brokers in the current policy
@@ -55,8 +55,8 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 		return nil, fmt.Errorf("certificate: got a plain key of type %s, not a certificate", public.Type())
 	}
 
-	// Reject unsupported key types first. The check below compares the input with Marshal's output, which is canonical
-	// only for the supported types.
+	// Reject unsupported key types first. The code below tests for canonical form by encoding the certificate again and
+	// comparing the bytes, which is reliable only for the supported types.
 	if _, err := statement.KeyOf(cert.Key); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
 	}
@@ -154,9 +154,11 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 	return nil
 }
 
-// checkAlgorithm checks that the signature algorithm matches the CA's key, and refuses ssh-rsa (SHA-1). Only a security
-// key may append data to its signature. Like OpenSSH, we ignore the flags in that data, because a touch of the CA's key
-// proves nothing about the user who logs in.
+// checkAlgorithm checks that the signature algorithm matches the CA's key, and refuses ssh-rsa (SHA-1).
+//
+// Extra data after the signature is allowed only if the CA is a FIDO2 security key. That data has flags, such as
+// whether the key was touched. Like OpenSSH, we ignore them, because touching the CA's key proves nothing about the
+// user who logs in.
 func checkAlgorithm(ca statement.Key, sig *ssh.Signature) error {
 	allowed := []string{ca.Type()}
 	if ca.Type() == ssh.KeyAlgoRSA {

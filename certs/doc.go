@@ -5,8 +5,11 @@
 // the caller fills in Want from the result of broker.Prove and from a verified policy. Brokers issue certificates with
 // package signer.
 //
-// A certificate alone gives no access: it only gets a login as far as the host's agent, which requires the grant proof.
-// Its serial number is the index of the audit log event that allowed it. That event is committed first, so a
-// certificate without an event was issued with a stolen CA key. There is no revocation list, because sshd asks the
-// agent at every login, and the CA is trusted only on hosts where it does. Read check.go first.
+// A certificate alone gives no access, because sshd also asks the host's agent at every login, and the agent requires
+// the grant proof. The CA is trusted only on hosts where sshd does that, so no revocation list is needed.
+//
+// A certificate's serial number is the index of the audit log event that allowed it. Brokers commit that event before
+// they sign, so a certificate without an event was issued with a stolen CA key.
+//
+// Read check.go first.
 package certs

@@ -34,7 +34,8 @@ func (n *Node) readAdded() error {
 	return nil
 }
 
-// saveAdded copies the signed message that added this broker from the audit log to raft.db, once it has arrived.
+// saveAdded stores in raft.db the signed message with which an operator added this broker to the cluster. It does
+// nothing until that message has reached this broker's audit log.
 func (n *Node) saveAdded() error {
 	if !n.joined() || n.admission.Added.Load() != nil {
 		return nil

@@ -14,9 +14,9 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// First returns the index of the oldest event that this broker has not dropped. For earlier indexes, Events returns
-// carryover.ErrArchived. The exception is the few events that the archive snapshot includes, which can still be read
-// one at a time.
+// First returns the index of the oldest event that this broker still holds. Earlier events were archived and deleted,
+// and Events returns carryover.ErrArchived for them. The exception is the few events that were copied into the archive
+// snapshot, which can still be read one at a time.
 func (n *Node) First() uint64 { return n.machine.log.First() }
 
 // Carryover reads the archive snapshot that replaces the events before First. It is nil if no events were dropped.
@@ -33,7 +33,7 @@ func (n *Node) Carryover() (*carryover.Carryover, error) {
 
 // carryoverProof caches the operator's signed message that authorises this broker's archive snapshot.
 type carryoverProof struct {
-	mu    sync.Mutex // guards the fields below; held during the search for the message
+	mu    sync.Mutex // guards the fields below; also held while findStatement fills the cache
 	size  uint64
 	proof *statement.Proof
 }
@@ -61,8 +61,8 @@ func (n *Node) CarryoverProof() (uint64, *statement.Proof, error) {
 	return known.size, known.proof, nil
 }
 
-// findStatement finds the signed message that authorises archive snapshot c. It searches the state, which keeps only
-// the newest such messages, and then the events after c.
+// findStatement finds the message in which an operator signed the archive snapshot c. It looks in the state first. The
+// state keeps only the newest such messages, so if necessary it then scans the events that follow c.
 func (n *Node) findStatement(c *carryover.Carryover) (statement.Proof, error) {
 	var found []fsm.Archived
 	err := n.machine.read(func(state *fsm.State) { found = state.Archived() })
@@ -93,9 +93,11 @@ func archivedIn(leaves [][]byte) (found []fsm.Archived) {
 	return found
 }
 
-// fetchCarryover downloads the archive snapshot that replaces the events that the leader has dropped. It asks only the
-// leader, whom this broker already has to trust for the raft snapshot. Another broker could send an incorrect snapshot
-// that an operator has signed, and without the events we could not detect that.
+// fetchCarryover downloads the leader's archive snapshot, which replaces the archived events that the leader has
+// deleted.
+//
+// It asks no other broker. An operator may have signed an incorrect archive snapshot, and without the events we cannot
+// detect that, so we have to trust the sender. We already trust the leader for the raft snapshot.
 func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
@@ -120,8 +122,8 @@ func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error)
 	return c, nil
 }
 
-// carryoverFrom downloads and verifies the leader's archive snapshot. It must come with an operator's signed message,
-// and the raft snapshot must show that the cluster accepted that message.
+// carryoverFrom downloads the leader's archive snapshot and verifies it. An operator must have signed it, and the given
+// state, which comes from a raft snapshot, must show that the cluster accepted the operator's message.
 func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	snapshot *fsm.State) (*carryover.Carryover, error) {
 	data, proof, err := n.peers.Carryover(ctx, leader)
@@ -130,8 +132,8 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	}
 
 	known := knownPolicies{chain: n.Chain()}
-	// Add the raft snapshot's policy revisions, which say who the operators are. The error can be ignored, because an
-	// invalid revision is simply not added.
+	// To check the operator's signature, we may need newer policy revisions from the raft snapshot. The error can be
+	// ignored, because an invalid revision is simply not added.
 	_ = known.learn(snapshot.Chain().Packed(0))
 	c, err := carryover.Open(data, proof, known.chain)
 	if err != nil {
@@ -146,9 +148,12 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	return c, nil
 }
 
-// wasFiled reports whether the cluster may have accepted the operator's message for archive snapshot c. The state
-// remembers only the newest fsm.MaxArchived such messages. If that list is full, an older message gets the benefit of
-// the doubt, because a broker keeps using an old snapshot while its SIEM export is down.
+// wasFiled reports whether the cluster may have accepted body, the message in which an operator signed the archive
+// snapshot c.
+//
+// The state lists only the newest fsm.MaxArchived accepted messages. If that list is full and body is older than its
+// first entry, we assume that body was accepted too. A snapshot can legitimately be that old, because a broker cannot
+// move on to a newer one while its SIEM export is down.
 func wasFiled(c *carryover.Carryover, body statement.Archive, newest []fsm.Archived) bool {
 	return slices.ContainsFunc(newest, func(a fsm.Archived) bool { return c.IsNamedBy(a.Body()) }) ||
 		(len(newest) == fsm.MaxArchived && body.Created < newest[0].Body().Created)

@@ -29,8 +29,8 @@ type room struct {
 	warned           bool
 }
 
-// watchRoom refills the reserved disk space and, on the leader, polls the other brokers' free space, until the node
-// closes.
+// watchRoom monitors disk space until the node closes. It keeps this broker's reserved space topped up. If this broker
+// is the leader, it also asks the others whether their disks are almost full.
 func (n *Node) watchRoom() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

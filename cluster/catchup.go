@@ -24,20 +24,25 @@ const (
 // ErrNoSums means that the other broker runs a version that keeps no checksums of its events.
 var ErrNoSums = errors.New("the broker is too old to send checksums of events")
 
-// fetch gets at least one committed event from the start of the range [index, to). The argument before is the running
-// checksum of all earlier events.
+// fetch is a function that downloads committed events, starting at index. It returns at least one, and none from index
+// "to" onwards. The argument "before" is the running checksum of all earlier events, which is needed to verify the new
+// ones.
 type fetch func(index, to uint64, before statement.Hash) ([][]byte, error)
 
-// fetchCarryover is a function that downloads and verifies an archive snapshot. The result covers more events than this
-// broker has, but no more than the given raft snapshot.
+// fetchCarryover is a function that downloads and verifies an archive snapshot, to skip over events that can no longer
+// be fetched. The archive snapshot must end after this broker's last event, and no later than the given state from a
+// raft snapshot.
 type fetchCarryover func(snapshot *fsm.State) (*carryover.Carryover, error)
 
-// catchUp fetches the events that this broker lacks, after another broker has sent it a raft snapshot. To verify the
-// events, it replays them on a copy of this broker's state, and checks that the result equals the snapshot. If the
-// leader has dropped some of them, the replay starts from an archive snapshot instead.
+// catchUp fetches the events that this broker lacks, after another broker has sent it a raft snapshot. The snapshot
+// holds only the state, not the events that led to it.
 //
-// It holds no lock, because choosing a broker to fetch from needs to read the state. Raft may apply commands meanwhile,
-// which is safe because they produce the same events.
+// To verify the events, catchUp replays them on a copy of this broker's state, and checks that the result equals the
+// raft snapshot. If the leader has archived and deleted some of them, the replay starts from the leader's archive
+// snapshot instead.
+//
+// catchUp does not hold the state's lock, because fetching must read the state to choose a broker. Raft may therefore
+// apply commands meanwhile. That is safe, because those commands produce the same events that we fetch.
 func (m *machine) catchUp(snapshot *fsm.State) error {
 	if m.log.Len() >= snapshot.Index() {
 		return nil
@@ -47,7 +52,8 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 			m.log.Len(), storage.ErrDamaged)
 	}
 
-	// Replay the events on a copy, because raft may still apply the commands that produced them to the real state.
+	// Replay the events on a copy of the state. The real state must stay untouched, because raft may still apply the
+	// same changes to it.
 	folded, err := m.copyState()
 	// Flush, so that the event log holds every event that the copied state has applied.
 	if err := errors.Join(err, m.flush()); err != nil {
@@ -86,8 +92,9 @@ func (m *machine) copyState() (*fsm.State, error) {
 	return fsm.DecodeOwnState(data.Bytes())
 }
 
-// skipArchived returns the state of an archive snapshot that ends after index. It downloads and stores the snapshot,
-// unless an earlier attempt has already done so.
+// skipArchived jumps over archived events, starting at index, that can no longer be replayed. It returns the state
+// after those events, which it takes from an archive snapshot. If this broker has no suitable archive snapshot yet, it
+// first downloads and stores one.
 func (m *machine) skipArchived(index uint64, snapshot *fsm.State) (*fsm.State, error) {
 	if index >= m.log.First() {
 		c, err := m.fetchCarryover(snapshot)
@@ -134,9 +141,10 @@ func (m *machine) catchUpSome(folded *fsm.State, to uint64) error {
 	return nil
 }
 
-// fetch gets events that this broker missed from any other broker, and verifies them against the leader's checksum. A
-// broker that sent altered events is not asked again. The error is carryover.ErrArchived only if the leader has dropped
-// the events.
+// fetch downloads events that this broker missed. Any other broker may supply them, because they are verified against a
+// checksum from the leader. A broker that sent altered events is not asked again.
+//
+// It returns carryover.ErrArchived only if the leader itself has archived and deleted the events.
 func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
@@ -148,8 +156,8 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 	to = min(to, index+catchUpBatch)
 	want, err := n.peers.Sum(ctx, leader, to)
 	if errors.Is(err, ErrNoSums) {
-		// The leader is too old to send a checksum, so events from other brokers cannot be verified. Fetch from the
-		// leader only. catchUp still compares the result with the snapshot's digest.
+		// The leader runs an old release that sends no checksums, so we cannot verify events from other brokers. Fetch
+		// them from the leader only. catchUp still checks that they reproduce the state in the raft snapshot.
 		return n.fetchFrom(leader, index, to)
 	}
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 // compactEvery is how often a node looks for full bundles of events to compress into sealed files.
 const compactEvery = time.Second
 
-// compactEvents seals full bundles of events into compressed files until the node closes. This also migrates the data
-// of an earlier version.
+// compactEvents runs until the node closes. Whenever events.db holds a full bundle of 256 events, it moves them into a
+// compressed, read-only ("sealed") file. This also converts the data of an older release, which kept all events in
+// events.db.
 func (n *Node) compactEvents() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -71,15 +72,19 @@ func (n *Node) compact(ctx context.Context) {
 			m.fail(err)
 		}
 		if err != nil {
-			return // watchRoom reports a full disk, and any other failure has stopped the node
+			// There is no need to log the error. A full disk is reported by watchRoom, and any other failure has
+			// already stopped the node.
+			return
 		}
 	}
 }
 
-// SealedBundles returns the range [first, end) of the audit log's bundles that are stored in sealed files.
+// SealedBundles returns which bundles (groups of 256 events) are stored in compressed, read-only files, as the range of
+// bundle numbers [first, end).
 func (n *Node) SealedBundles() (first, end uint64) { return n.machine.log.SealedBundles() }
 
-// Bundle returns the first width events of a bundle in gzip's format, or the path of a sealed file with all of them.
+// Bundle reads one bundle, a group of 256 events. If the bundle has its own compressed file, only that file's path is
+// returned. Otherwise data holds the bundle's first "width" events in gzip format.
 func (n *Node) Bundle(number, width uint64) (data []byte, path string, err error) {
 	return n.machine.log.Bundle(number, width)
 }

@@ -13,14 +13,16 @@ import (
 
 const (
 	contactEvery = 1 * time.Second // how often to dial members that this broker has never reached, or that refused it
-	askWhyEvery  = 5               // Once in this many rounds, a broker that is not a member asks the others why they refuse it.
+	// A broker that is not a cluster member dials the others once in this many contactEvery intervals, to learn why
+	// they refuse it.
+	askWhyEvery = 5
 )
 
-// contactMembers dials each member until it has learned that member's disk ID. This broker needs the ID to notice later
-// if the member's disk is replaced.
+// contactMembers makes sure that this broker learns every other member's disk ID, by dialling each member until a
+// handshake succeeds. The ID lets this broker notice later if a member's disk was replaced.
 //
-// If this broker is not a member, it dials all the others periodically instead. Their refusals say what an operator has
-// to do.
+// If this broker is not a member itself, it periodically dials all brokers in the policy instead. They refuse it with
+// an error message that says what an operator has to do.
 func (n *Node) contactMembers() {
 	again := time.NewTicker(contactEvery)
 	defer again.Stop()
@@ -36,8 +38,8 @@ func (n *Node) contactMembers() {
 		refusals := n.Refusals()
 		for _, seat := range seats {
 			isUnknown := seat.Disk == "" && !n.admission.HasMet(seat.Name)
-			// Dial brokers that refused us again. Followers do not otherwise dial each other, so an old refusal would
-			// keep showing as a broken link.
+			// Also redial any broker that has refused us, because a successful connection clears the refusal. Followers
+			// do not otherwise dial each other, so the link would keep being shown as broken.
 			_, hasRefused := refusals[seat.Name]
 			if member && (isUnknown || hasRefused) {
 				n.contact(seat.Name)
@@ -66,7 +68,7 @@ func (n *Node) askForPolicies() {
 	asked.Wait()
 }
 
-// contact exchanges hellos with another broker.
+// contact connects to another broker only to perform the handshake, in which the two exchange their disk IDs.
 func (n *Node) contact(name statement.BrokerName) {
 	if name == n.name {
 		return

@@ -24,24 +24,24 @@ const (
 	dropRetry = 10 * time.Second // the longest pause after a failure
 )
 
-// These constants estimate how much disk space to set aside for dropping archived events. A drop must write a raft
-// snapshot and the archive snapshot before it frees anything. The databases' own reserved space is also refilled from
-// this amount.
+// These constants estimate how much disk space to keep in reserve for deleting archived events. Deleting needs space,
+// because a raft snapshot and the archive snapshot must be written first. The estimate also allows for refilling the
+// space that is preallocated in the database files.
 const (
 	spareBase = 16 << 20
 	spareEach = 24 << 10 // additional bytes for each host and each request in the state
 )
 
-// Readers stands for the parts of a broker that consume its events, such as SIEM exports. They must have finished with
-// an event before it is dropped.
+// Readers represents the components of a broker that read its events, such as SIEM exports. An archived event is not
+// deleted until they have all finished with it.
 type Readers interface {
 	// Needs returns nil if every reader has finished with the first size events. Otherwise the error says which reader
 	// is waiting, and for what.
 	Needs(size uint64) error
-	// Release prepares the readers for the first size events to be dropped. They write to disk everything that they
-	// have computed from those events.
+	// Release is called before the events with indexes below size are deleted. The readers must save to disk everything
+	// that they have computed from those events.
 	Release(ctx context.Context, size uint64) error
-	// Bytes is about how much Release writes.
+	// Bytes estimates how many bytes Release will write to disk.
 	Bytes() int64
 }
 
@@ -49,11 +49,13 @@ type Readers interface {
 type dropper struct {
 	*Node
 	readers Readers
-	untrue  map[uint64]error     // signed archive messages that do not match our events, by event index
-	built   *carryover.Carryover // archive snapshot from a failed attempt, kept for the retry
+	// If an operator's archive message does not match our events, the error is kept here under the message's event
+	// index.
+	untrue map[uint64]error
+	built  *carryover.Carryover // archive snapshot from a failed attempt, kept for the retry
 
 	// The fields below are shared with the freeFullDisk goroutine.
-	spare     atomic.Int64  // bytes of disk space reserved for the next drop
+	spare     atomic.Int64  // bytes of disk space reserved for the writes that precede deleting archived events
 	replacing chan struct{} // a semaphore that replaceEvents holds
 }
 
@@ -108,9 +110,10 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 	}
 
 	first := d.First()
-	// Take a new raft snapshot if our last one predates the operator's archive message, because the archive snapshot
-	// cannot be verified against it. That can happen if we downloaded the archive snapshot from another broker, and got
-	// the later events through the raft log.
+	// Our raft snapshot must contain the operator's message that declares events archived, because a broker that
+	// receives it needs the message to verify our archive snapshot. So take a new raft snapshot if ours is older than
+	// the message. That can happen if we downloaded the archive snapshot from another broker, and got the later events
+	// through the raft log.
 	needsSnapshot := first > 0 && len(due) > 0 && d.machine.snapshotted.Load() <= due[len(due)-1].Index
 
 	due = slices.DeleteFunc(due, func(a fsm.Archived) bool { return a.Body().Size <= first })
@@ -211,10 +214,11 @@ func (d *dropper) replaceEvents(ctx context.Context, c *carryover.Carryover, rel
 	return nil
 }
 
-// snapshotBehind takes a raft snapshot in preparation for dropping the first size events. The snapshot contains the
-// operator's archive message, which a broker that receives it needs to verify the archive snapshot. The raft log is
-// also shortened to at most as many entries as there will be events left, so that a new broker is not sent archived
-// commands.
+// snapshotBehind takes a raft snapshot in preparation for deleting the events with indexes below size.
+//
+// The raft snapshot then contains the operator's message that declares those events archived. A broker that catches up
+// from it needs this message to verify the archive snapshot. The raft log is also cut down to at most one entry per
+// remaining event, so that a new broker is not sent the commands that produced the archived events.
 func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 	usual := n.raft.ReloadableConfig()
 	short := usual
@@ -231,8 +235,8 @@ func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 	return errors.Join(err, n.raft.ReloadConfig(usual))
 }
 
-// buildCarryover builds the archive snapshot of the first size events from this broker's previous archive snapshot and
-// its own events.
+// buildCarryover builds the archive snapshot that covers the given number of events. It starts from this broker's
+// previous archive snapshot, and adds the later events from the local log.
 func (n *Node) buildCarryover(ctx context.Context, size uint64) (*carryover.Carryover, error) {
 	from, err := n.Carryover()
 	if err != nil {

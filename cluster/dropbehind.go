@@ -13,15 +13,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file lets a follower with a full disk drop archived events. The operator's archive message normally arrives in a
-// raft entry, which such a follower cannot store. It therefore downloads the message from the leader, and checks it
-// against its own policy, clock and events.
+// This file lets a follower whose disk is full free space by deleting archived events. For that, the follower needs the
+// operator's signed message that declares them archived. The message normally arrives in a raft entry, but there is no
+// space to store one. So the follower downloads the message from the leader, and checks it against its own policy,
+// clock and events.
 
-// releaseWait is how long dropOnFullDisk keeps retrying. The components that read events may need time to recover from
-// the full disk before they can save their data.
+// releaseWait is how long dropOnFullDisk keeps retrying. Before events are deleted, other components must save the data
+// that they derived from them (Readers.Release), and they may need time to recover from the full disk.
 const releaseWait = 30 * time.Second
 
-// leadersArchive is the leader's archive snapshot, with the operator's verified message that authorises it.
+// leadersArchive holds an archive snapshot that was downloaded from the leader, and the already verified message in
+// which an operator signed it.
 type leadersArchive struct {
 	carryover *carryover.Carryover
 	body      statement.Archive
@@ -89,8 +91,8 @@ func (d *dropper) fetchNewerArchive(ctx context.Context, leader statement.Broker
 	return err
 }
 
-// checkArchive checks an operator's archive message that has not reached this broker's log, and which the local state
-// machine has therefore not checked.
+// checkArchive checks that an operator's message really allows this broker to delete events. The message was downloaded
+// from the leader rather than received through raft, so the local state machine has not checked it.
 func (d *dropper) checkArchive(ctx context.Context, body statement.Archive) error {
 	var refusal error
 	err := d.machine.readCaughtUp(func(state *fsm.State) { refusal = state.CheckRetention(body, d.now()) })
@@ -105,9 +107,11 @@ func (d *dropper) checkArchive(ctx context.Context, body statement.Archive) erro
 	return err
 }
 
-// readCaughtUp calls fn with a state that includes every event on disk, replaying events on a copy if necessary.
-// m.state can be far behind after a restart on a full disk, because raft applies nothing until it can store a new
-// entry.
+// readCaughtUp calls fn with a state that includes every event on disk. If m.state is behind, the missing events are
+// replayed on a copy.
+//
+// That is needed after a restart on a full disk. Raft does not reapply its log until it has stored a new entry, which
+// it cannot do without space.
 func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
 	stored := m.log.Len()
 	isBehind := false
@@ -133,13 +137,14 @@ func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
 	return err
 }
 
-// dropOnFullDisk releases the spare disk space and replaces the archived events with c. It takes no raft snapshot,
-// because the state machine may be waiting for space. dropDue takes one later.
+// dropOnFullDisk frees the disk space that was reserved for this purpose, stores the archive snapshot c, and deletes
+// the events that c covers. It skips the usual raft snapshot, because the state machine may be blocked waiting for
+// space. dropDue takes that snapshot later.
 func (d *dropper) dropOnFullDisk(ctx context.Context, c *carryover.Carryover) error {
 	d.machine.full.isFreeing.Store(true)
 	defer d.machine.full.isFreeing.Store(false)
-	// The readers can save their data only if this broker has all of the archived events. Otherwise they copy the data
-	// from other brokers, as they do on a new broker.
+	// Call Readers.Release only if this broker has all of the archived events, because the readers compute their data
+	// from them. Otherwise the readers will copy that data from other brokers, as they do on a new broker.
 	hasAll := c.Size() < d.machine.log.Len()
 	if err := d.freeSpare(); err != nil {
 		return err

@@ -14,16 +14,18 @@ import (
 
 const (
 	fullRetry = 250 * time.Millisecond
-	// freeingWait is how long a failed write waits for DropArchived to take its request for space. DropArchived starts
-	// later than the node, so it may not be running yet.
+	// When a write fails on a full disk, it asks the DropArchived goroutine to free space. freeingWait is how long it
+	// waits for that request to be received. The goroutine starts later than the node, so it may not be running yet.
 	freeingWait = 30 * time.Second
 )
 
 // fullDisk lets a write that failed on a full disk ask the freeFullDisk goroutine to free some space.
 type fullDisk struct {
-	requests chan chan struct{} // requests to free space; each inner channel is closed after one attempt
-	// isFreeing is true while archived events are being dropped on a full disk. Data from the leader is refused
-	// meanwhile, so that it does not use up the space that was released for the drop.
+	// A writer asks for space by sending a channel here. freeFullDisk closes that channel after it has tried to free
+	// some.
+	requests chan chan struct{}
+	// isFreeing is true while archived events are being deleted from a full disk. Deleting needs some free space, which
+	// was just released from a reserve. Data from the leader is refused meanwhile, so that it cannot use up that space.
 	isFreeing atomic.Bool
 }
 
@@ -49,8 +51,9 @@ func (f *fullDisk) note(err error) error {
 	return err
 }
 
-// appendOrFree is like append, but tries harder, because its callers stop the broker if it fails. On a full disk, it
-// asks freeFullDisk to drop archived events, and keeps retrying the write until that attempt has finished.
+// appendOrFree is like m.append, but tries to recover from a full disk, because an error here stops the broker. It asks
+// the freeFullDisk goroutine to delete archived events, and retries the write until it succeeds or the attempt to free
+// space is over.
 func (m *machine) appendOrFree(index uint64, leaves [][]byte) error {
 	err := m.append(index, leaves)
 	if !storage.IsFull(err) || !m.hasArchive() {

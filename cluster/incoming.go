@@ -11,12 +11,12 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// incomingSnapshots wraps raft's snapshot store. When another broker sends a snapshot, it fetches the missing events
-// before it marks the snapshot as complete.
+// incomingSnapshots wraps raft's snapshot store. A snapshot from another broker holds only the state, so the wrapper
+// fetches the events that led to it before marking the snapshot as complete.
 //
-// Fetching them in machine.Restore would be too late, because raft calls that after completing the snapshot. A crash in
-// between would leave a snapshot that is ahead of events.db. Repeated failures would also push out the older snapshots,
-// from which this broker can still start.
+// Fetching the events in machine.Restore would be too late, because raft calls Restore after completing the snapshot. A
+// crash in between would leave a snapshot whose events are missing from events.db. Also, raft keeps only the newest
+// snapshots, so repeated failures would delete the older ones from which this broker can still start.
 type incomingSnapshots struct {
 	storage.CheckedSnapshots
 	node *Node
@@ -33,7 +33,8 @@ func (a incomingSnapshots) Create(version raft.SnapshotVersion, index, term uint
 	return &incomingSink{SnapshotSink: sink, node: a.node, index: index, term: term}, nil
 }
 
-// snapshotFlushBytes is how much of a snapshot goes to the disk at once. Commits would wait behind one large flush.
+// snapshotFlushBytes is how many bytes of a snapshot are written between flushes to disk. Flushing the whole snapshot
+// at the end would keep the disk busy and delay raft's commits.
 const snapshotFlushBytes = 1 << 20
 
 // incomingSink is a snapshot being written.
@@ -81,7 +82,8 @@ func (s *incomingSink) Close() error {
 // fetchEvents gets the events of a snapshot that another broker sent.
 func (s *incomingSink) fetchEvents() error {
 	if applied := s.node.raft.AppliedIndex(); s.index < applied {
-		// Raft would roll back to this snapshot, and then need entries that it has already deleted.
+		// Refuse the snapshot. Raft would reset the state to it, and then need later log entries that it has already
+		// deleted.
 		return fmt.Errorf("the leader's snapshot is out of date: it ends at raft index %d, and %d is already applied", s.index,
 			applied)
 	}

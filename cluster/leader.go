@@ -58,8 +58,8 @@ func (n *Node) watchLeadership() {
 	}
 }
 
-// spaceSnapshots sets the number of commands between raft snapshots. That number grows with the size of the state, so
-// that the average cost of snapshots per command stays constant.
+// spaceSnapshots sets how many commands raft applies between two snapshots. A larger state costs more to snapshot, so
+// it is snapshotted less often, which keeps the average cost per command constant.
 func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
 	// The read fails only after a fatal error, when the node takes no more snapshots anyway.
 	_ = n.machine.read(func(state *fsm.State) {
@@ -74,7 +74,8 @@ func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
 	}
 }
 
-// announceCommit tells followers of the newest commit. If no further entry follows it, raft would wait 50 to 100 ms.
+// announceCommit sends the current commit index to the followers right away. Raft itself would send it only with the
+// next entry, or after 50 to 100 ms.
 func (n *Node) announceCommit() {
 	term := n.raft.CurrentTerm()
 	commit := n.raft.CommitIndex()
@@ -83,8 +84,8 @@ func (n *Node) announceCommit() {
 	}
 }
 
-// savePolicies stores the policy revisions and the proof of membership, which this broker needs after a restart before
-// it can reach a leader.
+// savePolicies stores in raft.db the audit log's policy revisions, and the operator's message that added this broker to
+// the cluster. After a restart, this broker needs them to connect to the leader.
 func (n *Node) savePolicies() {
 	var adopted policy.Chain
 	var events uint64
@@ -103,8 +104,8 @@ func (n *Node) savePolicies() {
 // ClockDiffers reports whether this broker's clock differs from those of most brokers.
 func (n *Node) ClockDiffers(ctx context.Context) bool { return !n.alone() && n.clocks.Differ(ctx) }
 
-// handOverForClock transfers leadership if this broker's clock differs from most others, because it would wrongly
-// reject signed messages as too old or too new. It reports whether the clock differs.
+// handOverForClock transfers leadership if this broker's clock differs from most brokers' clocks, and reports whether
+// it differs. A leader with a wrong clock would reject valid signed messages as too old or too new.
 func (n *Node) handOverForClock(ctx context.Context) bool {
 	if !n.ClockDiffers(ctx) {
 		return false
@@ -114,8 +115,9 @@ func (n *Node) handOverForClock(ctx context.Context) bool {
 	return true
 }
 
-// startLeading applies everything that is committed, so that the first write need not wait for it, and commits any of
-// the cluster's initial policy revisions that the log lacks.
+// startLeading runs when this node becomes the leader. It applies all committed entries now, so that the first write
+// does not have to wait for that. If the cluster is new, it also commits the initial policy revisions that are not in
+// the log yet.
 func (n *Node) startLeading() {
 	retry := time.NewTicker(askEvery)
 	defer retry.Stop()
@@ -181,8 +183,9 @@ func (n *Node) fileFounding(ctx context.Context) error {
 	return nil
 }
 
-// missingStatements returns the signed messages that the first leader still has to commit: the remaining initial policy
-// revisions, or the message that authorises a restore.
+// missingStatements returns the signed messages that must still be committed to initialise the cluster. For a new
+// cluster, these are the initial policy revisions after the given one. For a cluster restored from a backup, it is the
+// operator's restore message.
 func missingStatements(f storage.Founding, revision, epoch uint64) []statement.Proof {
 	switch {
 	case f.Restore == nil:
@@ -225,11 +228,11 @@ func (n *Node) tryHandOver() {
 	}
 }
 
-// transferLeadership asks raft to transfer leadership. If it is called again in the same term, this broker steps down
-// instead.
+// transferLeadership asks raft to make another broker the leader. It asks only once per term. On a second call in the
+// same term, this broker simply steps down.
 //
-// That avoids a deadlock in raft. If the first transfer is still waiting for a slow follower, a second one can block
-// for ever. Raft would then refuse every entry whenever this process became the leader again.
+// A second transfer could deadlock raft: it can block for ever if the first is still waiting for a slow follower. After
+// that, raft would refuse every new entry whenever this process was the leader.
 func (n *Node) transferLeadership(to transport.Seat) raft.Future {
 	term := n.raft.CurrentTerm()
 	if n.transferTerm.Swap(term) != term {
@@ -240,7 +243,8 @@ func (n *Node) transferLeadership(to transport.Seat) raft.Future {
 	return resigned{}
 }
 
-// resigned is the raft.Future for a leader that steps down, which cannot fail.
+// resigned is a raft.Future that always succeeds. transferLeadership returns it when the leader steps down instead of
+// transferring.
 type resigned struct{}
 
 // Error always returns nil.

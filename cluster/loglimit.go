@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	usualEntry   = 4 << 10 // entry size, in bytes, that the limits on the raft log's length assume
+	usualEntry   = 4 << 10 // bytes; if raft entries are larger than this on average, fewer of them are kept
 	entrySamples = 16
 )
 
-// forEntrySize scales down the limits on the raft log's length while its entries are unusually large. This keeps
-// raft.db, which is read at every start, at its usual size.
+// forEntrySize returns a config that makes raft snapshot sooner and keep fewer log entries, if the entries are
+// unusually large. This stops raft.db from growing, which matters because the whole file is read at every start.
 func forEntrySize(config raft.ReloadableConfig, log raft.LogStore) raft.ReloadableConfig {
 	first, errFirst := log.FirstIndex()
 	last, errLast := log.LastIndex()

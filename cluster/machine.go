@@ -17,11 +17,11 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// machine is the state machine under raft. It owns the state, applies committed commands, and stores their events
-// (store.go). Raft calls Apply, Snapshot and Restore from one goroutine.
+// machine implements raft.FSM. It owns the state, applies committed commands, and stores the resulting events (see
+// store.go). Raft calls Apply, Snapshot and Restore from one goroutine.
 //
-// If something happens that would make this broker differ from the others, the machine stops for ever: it applies,
-// answers and snapshots nothing more, and failed is closed.
+// On any error that would make this broker's state differ from the others', the machine stops permanently and closes
+// the channel m.failed. From then on it applies no commands, serves no reads and takes no snapshots.
 type machine struct {
 	log   *storage.EventLog
 	disk  *storage.FailStop
@@ -30,10 +30,11 @@ type machine struct {
 	seams Seams
 	full  fullDisk
 
-	snapshotted atomic.Uint64 // number of events covered by the last snapshot stored or read
+	snapshotted atomic.Uint64 // the state's event count in the raft snapshot that was last written or restored
 
 	appending sync.Mutex // events.db has one writer at a time
-	// Both signals wake storeEvents: "folded" when there are new events, "awaited" when a caller is waiting for them.
+	// These two signals wake the storeEvents goroutine. "folded" means that new events were applied to the state.
+	// "awaited" means that a caller is waiting for them to reach the disk.
 	folded, awaited signal
 
 	mu             sync.RWMutex // guards the fields below

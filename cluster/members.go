@@ -16,20 +16,21 @@ import (
 
 const (
 	membersEvery = 2 * time.Second        // how often the leader checks for membership changes
-	stepEvery    = 250 * time.Millisecond // the shorter interval while changes remain
+	stepEvery    = 250 * time.Millisecond // replaces membersEvery while membership changes are in progress
 	withinReach  = 256                    // a broker that is at most this many events behind has caught up
 )
 
-// memberChanges are the differences between raft's configuration and the brokers that the log lists.
+// memberChanges lists what must change in raft's configuration, so that it has the same members as the audit log.
 type memberChanges struct {
 	remove   []transport.Seat
-	add      []transport.Seat // added as non-voters; those with Votes are promoted once they have caught up
+	add      []transport.Seat // brokers to add; all start as non-voters, and future voters are promoted after catching up
 	giveVote []transport.Seat // non-voting members to promote
 }
 
-// memberChangesOf returns the changes that would make raft's configuration (seats) match the members in the state. It
-// never adds a founding broker. Founders are in the configuration from the start, so one that is missing was removed
-// permanently.
+// memberChangesOf returns the changes that would make raft's current members (seats) match the members in the state.
+//
+// It never adds one of the brokers that the cluster was created with. Those are in raft's configuration from the start,
+// so one that is missing now was removed permanently.
 func memberChangesOf(state *fsm.State, seats []transport.Seat) memberChanges {
 	var p memberChanges
 	in := map[transport.Seat]bool{}
@@ -137,9 +138,10 @@ func (n *Node) addMember(seat transport.Seat) bool {
 	return true
 }
 
-// giveVote promotes a non-voting member to voter, on three conditions. The member has reported twice in a row that it
-// has caught up. It has stored the raft entry that added it, without which it would refuse to vote. And a majority of
-// the resulting voters is reachable.
+// giveVote promotes one of the non-voting members in rise to voter, if that is safe.
+//
+// The member must have reported twice in a row that it has caught up. It must also have stored the raft entry that
+// added it, or it would refuse to vote. Finally, a majority of the voters, counting the new one, must be reachable.
 func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool {
 	for _, seat := range rise {
 		if !n.hasCaughtUp(ctx, seat) {

@@ -49,18 +49,18 @@ type Node struct {
 	seams       Seams
 	log         *slog.Logger
 	leaderIndex sharedQuestions
-	// hostsIndex queues the reads of host streams, so that together they take only one place in the queue of
-	// leaderIndex.
+	// hostsIndex combines the linearizable reads of all host streams, so that they wait in leaderIndex as a single
+	// read.
 	hostsIndex sharedQuestions
 	reserve    *storage.Reserve
 	room       room
-	// Distrusted holds the brokers that failed to send the leader's events, which fetch then skips. Only raft's
-	// goroutine uses it.
+	// distrusted holds the brokers that fetch no longer asks for events, because they sent none, or sent ones that
+	// differ from the leader's. Only raft's goroutine uses this map.
 	distrusted   map[statement.BrokerName]bool
 	closing      chan struct{}
 	handOverSoon signal        // tells watchLeadership to transfer leadership
 	adopting     chan struct{} // a semaphore, held while a policy revision is being proposed
-	announcement *time.Timer   // calls announceCommit; each commit of a proposal restarts it
+	announcement *time.Timer   // calls announceCommit shortly after a commit; each new commit restarts the timer
 	background   sync.WaitGroup
 	closers      []func() error // called in this order by Close
 
@@ -72,15 +72,16 @@ type Node struct {
 
 	// Only watchLeadership uses these fields, while this node leads.
 	foundedTerm uint64 // the last term in which fileFounding succeeded
-	// caughtUp has the non-voters that have reported catching up, each with raft's last index at that moment. They must
-	// store that entry before they are promoted.
+	// caughtUp tracks the non-voters that are waiting for promotion. When one first reports that it has caught up, the
+	// leader's last raft index is saved here. The non-voter must store that entry before it is promoted.
 	caughtUp map[transport.Seat]uint64
 
 	mu sync.Mutex // guards the fields below
-	// barrierTerm is the term in which this node, as leader, finished applying all entries of earlier terms, or 0.
+	// barrierTerm is the last term in which this node completed a raft Barrier call as the leader, or 0. If it is the
+	// current term, everything that earlier leaders committed has been applied.
 	barrierTerm      uint64
-	barrierIndex     uint64    // raft's last index before the Barrier call in barrierTerm
-	noHandOverBefore time.Time // earliest time of the next leadership transfer because of the clock
+	barrierIndex     uint64    // raft's last index just before that Barrier call; all entries up to it are applied
+	noHandOverBefore time.Time // rate-limits the leadership transfers that handOverForTime requests
 }
 
 // Open starts a node on a data directory that Bootstrap created. It fails if the directory is empty (ErrEmpty), damaged
@@ -256,8 +257,8 @@ func (n *Node) Sum(events uint64) (statement.Hash, error) {
 			return statement.Hash{}, unavailable(err)
 		}
 	}
-	// Read the last event first, which verifies the stored checksum. The caller checks other brokers' events against
-	// our checksum, so a corrupt one would make it distrust them all.
+	// Make sure that the stored checksum is not corrupt, by reading the last event that it covers. The caller will use
+	// our checksum to verify events from other brokers, so a corrupt one would make it distrust them all.
 	if events > n.First() {
 		if _, _, err := n.Events(events-1, 1); err != nil {
 			return statement.Hash{}, err

@@ -21,23 +21,29 @@ import (
 // this format searches the events for the policies instead.
 var policiesKey = []byte("pim-policies")
 
-// policiesScan is how many events are read at once when searching them for policies at startup. The search position is
-// also saved after this many events, so startup needs only one batch unless the broker crashed.
+// policiesScan is the batch size for searching the events for policy revisions at startup. A running broker also saves
+// its policies every policiesScan events. Startup only searches the events since then, so one batch is enough unless
+// the broker crashed.
 const policiesScan = 4096
 
-// knownPolicies are the policy revisions that this broker knows without a leader: those it was set up with, those in
-// its log, and those that other brokers sent. Each is verified by the stewards' signatures. They list the brokers' keys
-// and addresses, so they are needed at startup, because a broker refuses a leader whose key it does not know.
+// knownPolicies holds the policy revisions that this broker knows even when there is no leader. They come from its
+// initial setup, its own log and other brokers, and their signatures have been verified.
+//
+// They are needed at startup because they list the brokers' addresses and keys. A broker refuses to talk to a leader
+// whose key it does not know.
 type knownPolicies struct {
 	store raft.StableStore // stores each value with a checksum
 
-	mu      sync.Mutex // guards chain
-	chain   policy.Chain
-	scanned uint64 // how many events were searched for policies; used only at startup and by watchLeadership
+	mu    sync.Mutex // guards chain
+	chain policy.Chain
+	// The events before this index have already been searched for policy revisions. Only startup and watchLeadership
+	// use this field.
+	scanned uint64
 }
 
-// openPolicies loads the known policy revisions from three places: the raft snapshot that was just restored, raft.db,
-// and any later events. Its running time does not depend on the number of events.
+// openPolicies loads the known policy revisions at startup. It takes them from the raft snapshot that was just loaded,
+// from the cache in raft.db, and from any events that are newer than both. It need not scan the whole audit log, so a
+// long log does not slow it down.
 func (n *Node) openPolicies() error {
 	err := n.machine.read(func(state *fsm.State) {
 		n.policies.scanned = state.Index()
@@ -69,8 +75,9 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 		p.scanned = max(p.scanned, binary.BigEndian.Uint64(data))
 	}
 
-	// If some events were dropped before we searched them, get their policies from the archive snapshot. That happens
-	// if this broker was stopped while catching up.
+	// Some events that we have not searched yet may have been archived and deleted. That happens if this broker was
+	// stopped while catching up with the leader. Their policy revisions are in the archive snapshot, so take them from
+	// there.
 	if p.scanned < log.First() {
 		c, err := log.Carryover()
 		if err != nil {
@@ -103,7 +110,8 @@ func (p *knownPolicies) learnFromEvent(leaf []byte) {
 	}
 	e, err := event.Decode(leaf)
 	if adopted, is := e.(*event.PolicyAdopted); err == nil && is {
-		// Ignore the error: a revision that does not extend the chain was never in force.
+		// The error can be ignored. It means that the revision is not a valid successor of the known ones, so it never
+		// took effect.
 		_ = p.learn([]statement.Proof{adopted.Proof})
 	}
 }
@@ -121,12 +129,12 @@ func (p *knownPolicies) learn(proofs []statement.Proof) error {
 	return p.extend(proofs, policy.Chain.Adopt)
 }
 
-// learnFromPeer is like learn, for revisions that another broker sent. A revision may have to wait before it takes
-// effect, and we cannot tell whether it has.
+// learnFromPeer is like learn, for revisions that another broker sent. Some revisions take effect only after a waiting
+// period, and we cannot verify that this period has passed.
 //
-// If stewards signed it, we trust the peer on that, because a broker that was offline must be able to learn a new
-// leader's key. If custodians signed it, we wait until it appears in our own log. Otherwise a compromised broker with
-// stolen custodian keys could add brokers without any delay.
+// If stewards signed the revision, we trust the peer that it has taken effect, because a broker that was offline must
+// be able to learn a new leader's key. If custodians signed the revision, we ignore it until it appears in our own log.
+// Otherwise a compromised broker with stolen custodian keys could add brokers without any waiting period.
 func (p *knownPolicies) learnFromPeer(proofs []statement.Proof) error {
 	return p.extend(proofs, policy.Chain.CatchUp)
 }
@@ -138,9 +146,11 @@ func (p *knownPolicies) extend(proofs []statement.Proof, step policy.Step) (err 
 	return err
 }
 
-// followLog replaces the known policy revisions with those that the audit log has adopted, unless they are all known
-// already. It reports whether it replaced them. The two chains can conflict if a peer sent a revision that was later
-// cancelled, or one that competed with the adopted revision.
+// followLog brings the known policy revisions in line with adopted, the revisions in the audit log. If they are all
+// known already, it returns false. Otherwise it replaces the known revisions and returns true.
+//
+// It replaces rather than appends, because the two lists can conflict. A peer may have sent us a revision that was
+// later cancelled, or that lost to a competing revision.
 func (p *knownPolicies) followLog(adopted policy.Chain) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,8 +161,8 @@ func (p *knownPolicies) followLog(adopted policy.Chain) bool {
 	return true
 }
 
-// save writes the policies that the audit log has adopted to raft.db. It skips the write if they were already known and
-// fewer than policiesScan events have passed since the last save.
+// save caches the audit log's policy revisions in raft.db, together with the current event count. It writes only if
+// there is a revision that was not known yet, or if policiesScan events have been logged since the last save.
 func (p *knownPolicies) save(adopted policy.Chain, events uint64) error {
 	if !p.followLog(adopted) && events < p.scanned+policiesScan {
 		return nil

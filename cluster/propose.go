@@ -24,8 +24,8 @@ const handOverEvery = 5 * time.Second
 // A command that would change nothing, such as a replay or a message from an unknown key, is answered from the
 // committed state without a raft entry. Outsiders therefore cannot fill the log.
 func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
-	// Propose only one policy revision at a time. If two are submitted concurrently, the dry run of the second then
-	// sees that the first has won.
+	// Propose only one policy revision at a time. If two competing revisions arrive together, the second then waits
+	// until the first is committed, and is refused in its dry run.
 	if command.Kind == fsm.AdoptPolicy {
 		select {
 		case n.adopting <- struct{}{}:
@@ -37,7 +37,8 @@ func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, e
 	return n.propose(ctx, command, n.ReadLinearizableAsLeader)
 }
 
-// propose implements Propose. The look callback supplies up-to-date state for previewing the command.
+// propose implements Propose. It first does a dry run of the command, and calls look if that needs a linearizable read
+// of the state.
 func (n *Node) propose(ctx context.Context, command fsm.Command,
 	look func(context.Context, func(*fsm.State)) error) (fsm.Outcome, error) {
 	command.At = n.now()
@@ -46,7 +47,9 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	var urgency fsm.Urgency
 	var wrongClock error
 	preview := func(state *fsm.State) {
-		if command.Kind != fsm.BeginEpoch { // BeginEpoch resets the log's time, so it skips this check
+		// Check that our clock is not behind the newest event. A restore (BeginEpoch) is exempt, because it resets the
+		// audit log's time.
+		if command.Kind != fsm.BeginEpoch {
 			wrongClock = event.CheckLogTime(state.Now(), n.now())
 		}
 		if wrongClock != nil {
@@ -60,9 +63,11 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	}
 
 	var err error
-	// Do a dry run on the local state. If the command produces events, committing them will prove that this node still
-	// leads, so the slower linearizable read can be skipped. Logged refusals skip it too. If they were slower than
-	// successes, a caller could guess TOTP codes and hang up before a wrong guess was counted.
+	// Do a dry run on the local state, which is stale if this node is no longer the leader. If the command produces
+	// events, committing them will prove that it still is, so the slower linearizable read can be skipped.
+	//
+	// This must also apply to refusals that produce an event. If they took longer than successes, a caller could
+	// recognise a wrong TOTP code by the delay, and hang up before the guess was counted.
 	if !n.readIfLeading(preview) || !changes || n.Low() {
 		err = look(ctx, preview)
 	}
@@ -74,8 +79,8 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 		return fsm.Outcome{}, err
 	}
 
-	// Answer without a raft entry if nothing would change, or if a policy revision lost the race against another one.
-	// Before rules version 9, logging such a revision would stop all new grants.
+	// Answer without a raft entry if nothing would change. Do the same for a policy revision whose number was just
+	// taken by another revision. Before rules version 9, logging that conflict would stop all new grants.
 	if !changes || errors.Is(idle.err, fsm.ErrLostRace) {
 		return idle.outcome, idle.err
 	}
@@ -98,7 +103,7 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 		return fsm.Outcome{}, err
 	}
 
-	// Each broker's raft passes the entry to its own machine.Apply once a majority has it.
+	// Submit the entry. Once a majority has stored it, raft calls machine.Apply with it on every broker.
 	n.expectCommit()
 	future := n.raft.Apply(data, enqueueTimeout)
 	if err := await(ctx, future); err != nil {
@@ -117,8 +122,8 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	return answer.outcome, answer.err
 }
 
-// handOverForTime requests a leadership transfer because this broker's clock is behind the last event's time. Another
-// broker's clock may be right.
+// handOverForTime asks for leadership to be transferred. It is called when this broker cannot timestamp commands,
+// because its clock is behind the newest event. Another broker, whose clock may be right, could carry on.
 func (n *Node) handOverForTime(why error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

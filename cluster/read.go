@@ -59,8 +59,8 @@ func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)
 	return n.showState(n.confirmLeading(ctx), fn)
 }
 
-// ReadUnconfirmed is like ReadLinearizable, except that a leader does not confirm its leadership with a majority. It is
-// for checks before and after a proposal, whose commit provides that confirmation.
+// ReadUnconfirmed is like ReadLinearizable, but on the leader it skips asking a majority whether this node still leads.
+// Use it only for checks before or after Propose, where a successful commit proves the leadership anyway.
 func (n *Node) ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error {
 	if n.readIfLeading(fn) {
 		return nil
@@ -110,9 +110,11 @@ func (n *Node) showState(err error, fn func(*fsm.State)) error {
 	return nil
 }
 
-// ReadStale calls fn with this node's applied state, which is committed but may be out of date. The audit log is built
-// from it. After a restore, the state is shown as empty until the restore is committed, so that the broker does not
-// sign a checkpoint over the backup's events.
+// ReadStale calls fn with this node's local state, which holds only committed changes but may be out of date. The
+// broker uses it to publish the audit log.
+//
+// After a restore from backup, fn gets an empty state until the restore message is committed. This keeps the broker
+// from signing a checkpoint that covers only the backup's events.
 func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	return n.machine.readStored(func(state *fsm.State) {
 		if state.Epoch().Number < n.founding.Epoch {
@@ -122,15 +124,17 @@ func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	})
 }
 
-// ReadStaleUnsynced calls fn with this node's current state, and is meant for metrics. Unlike ReadStale, it does not
-// wait until the state's events are on disk, and it does not hide the state while a restore from backup is uncommitted.
+// ReadStaleUnsynced calls fn with this node's local state, and is meant for metrics. Unlike ReadStale, it does not wait
+// until the newest events are on disk. It also shows the real state, rather than an empty one, while a restore from
+// backup is not yet committed.
 func (n *Node) ReadStaleUnsynced(fn func(*fsm.State)) error { return n.machine.read(fn) }
 
 // Chain returns the policy revisions that this node knows, even without a leader. Use them only to find and
 // authenticate other brokers, never to answer a user or a host.
 func (n *Node) Chain() policy.Chain {
 	chain := n.policies.newest()
-	_ = n.machine.read(func(state *fsm.State) { // a failed node falls back to n.policies
+	// If the node has stopped on a fatal error, the read fails and the revisions from n.policies are returned.
+	_ = n.machine.read(func(state *fsm.State) {
 		if state.Chain().Ref().Revision >= chain.Ref().Revision {
 			chain = state.Chain()
 		}
@@ -199,9 +203,11 @@ func (n *Node) askLeader(ctx context.Context) (uint64, error) {
 	return n.peers.Index(ctx, leader)
 }
 
-// confirmLeading makes it safe to serve a linearizable read as the leader. First, a majority must confirm that this
-// node still leads, because the leader's lease is no guarantee. Second, it waits until this node has applied everything
-// that was committed before the call, because a follower may already have shown those entries to a client.
+// confirmLeading makes it safe to serve a linearizable read as the leader.
+//
+// It first has a majority confirm that this node still leads, because raft's time-based leader lease does not guarantee
+// that. It then waits until this node has applied everything that was committed before the call. A follower may already
+// have shown those entries to a client, so the read must include them.
 func (n *Node) confirmLeading(ctx context.Context) error {
 	term := n.raft.CurrentTerm()
 	last := n.raft.LastIndex()
@@ -262,9 +268,11 @@ func (n *Node) verifyLeader(ctx context.Context, term uint64) error {
 	return raft.ErrLeadershipLost
 }
 
-// allVote reports whether every member is a voter. If not, raft's VerifyLeader is unsafe: it also counts answers from
-// non-voters, so a leader that reaches only those could believe that it still leads. Committing an entry counts only
-// voters.
+// allVote reports whether every member is a voter.
+//
+// Only then is raft's VerifyLeader safe, because it also counts answers from non-voters. A leader that reached only
+// non-voters could wrongly believe that it still leads. So if there are any, the leader confirms its role by committing
+// an entry instead, which counts only voters.
 func (n *Node) allVote() bool {
 	members := n.raft.GetConfiguration()
 	return members.Error() == nil &&
@@ -273,8 +281,9 @@ func (n *Node) allVote() bool {
 		})
 }
 
-// waitApplied waits until the commands among the raft entries in (since, committed] are applied. An entry that is no
-// longer in the log is in a snapshot, so it has been applied.
+// waitApplied waits until the state machine has applied every command whose raft index is in (since, committed]. It
+// ignores raft's internal entries. An entry that is no longer in the log was replaced by a snapshot, so it has already
+// been applied.
 func (n *Node) waitApplied(ctx context.Context, since, committed uint64) error {
 	for index := committed; index > since; index-- {
 		var entry raft.Log

@@ -16,13 +16,13 @@ type sharedQuestions struct {
 	ask func(context.Context) (uint64, error)
 
 	mu    sync.Mutex // guards the fields below
-	next  *question  // the question that new readers join; nil if none is waiting
+	next  *question  // the next query, not sent yet, which new reads join; nil if no read is waiting for one
 	asked bool       // true while the run goroutine is active
 }
 
 // question is one request for the leader's event count, and its answer.
 type question struct {
-	done  chan struct{} // readers wait on this unbuffered channel until index and err are set
+	done  chan struct{} // unbuffered; a receive succeeds once the fields below are set
 	index uint64
 	err   error
 }
@@ -73,7 +73,7 @@ func (q *question) wakeReaders() {
 			select {
 			case q.done <- struct{}{}:
 			default:
-				close(q.done) // Closing the channel releases readers that have not started to wait yet.
+				close(q.done) // No reader is waiting now. Close the channel, so that any reader that arrives late does not block.
 				return
 			}
 		}

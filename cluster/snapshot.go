@@ -41,7 +41,9 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 		return err
 	}
 
-	state.Digest() // Compute the first digest now. It hashes every host, which would otherwise delay a Tick command.
+	// Warm up the cache behind the state's digest. The first digest must hash every host, which would otherwise delay
+	// the next Tick command.
+	state.Digest()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state = state

@@ -14,8 +14,9 @@ const (
 // progress is raft's current term and commit index.
 type progress struct{ term, commit uint64 }
 
-// expectCommit tells watchCommits that an entry is about to be submitted to raft, so a commit should follow. Raft's
-// LastIndex is not enough to detect that, because it omits an entry that raft refuses or is still writing to disk.
+// expectCommit is called just before an entry is submitted to raft, so that watchCommits knows that a commit should
+// follow. watchCommits cannot tell that from raft's LastIndex alone, which does not count an entry that raft refused or
+// is still writing to disk.
 func (n *Node) expectCommit() { n.expected.Store(n.raft.LastIndex() + 1) }
 
 // watchCommits makes a leader step down if it cannot commit, until the node closes. Raft itself keeps a leader for as
@@ -24,7 +25,9 @@ func (n *Node) watchCommits() {
 	look := time.NewTicker(stallEvery)
 	defer look.Stop()
 	var was progress
-	var stalled time.Duration // counted in ticks, so that time in which the process was suspended is left out
+	// Measure a stall by adding up ticks rather than by the clock, so that it does not count while the process is
+	// suspended.
+	var stalled time.Duration
 	for {
 		select {
 		case <-look.C:
@@ -42,8 +45,9 @@ func (n *Node) watchCommits() {
 		stalled += stallEvery
 		switch {
 		case stalled < stallTimeout:
-			// Submit a no-op entry to test whether commits work. Raft may just have refused the expected entry for a
-			// temporary reason, and if nobody retried it, that would look like a stall.
+			// Submit a no-op entry to test whether commits work. Raft may have refused the awaited entry for a
+			// temporary reason. If nobody resubmitted it, nothing would be committed, and a healthy leader would look
+			// stalled.
 			n.raft.Barrier(time.Millisecond)
 		case stalled == stallTimeout && !n.alone():
 			n.log.Error("STALLED: the leader cannot commit and is stepping down; check the brokers' disks",

@@ -11,15 +11,18 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// Events are written to events.db in batches, after they are applied to the state. Responses, reads and streams need
-// not wait for the write, because the raft log can recreate the events after a crash. Snapshots, checkpoints and
-// checksums do wait, because the next start compares them with events.db.
+// Events are applied to the state first, and written to events.db later, in batches. Responses, reads and streams do
+// not wait for that write, because after a crash the events are recreated from the raft log.
+//
+// Raft snapshots, audit log checkpoints and checksums must wait for it. They are compared with events.db at the next
+// start, so they must never be ahead of it.
 const (
 	storeDelay  = 100 * time.Millisecond // how long to collect events before a write, unless a caller is waiting
 	maxUnstored = 4096                   // Apply blocks while more events than this are unwritten
 )
 
-// signal wakes one goroutine, now or when it next waits.
+// signal is a channel with a buffer of one, for waking a goroutine. If the goroutine is busy, the signal stays pending
+// until it next receives.
 type signal chan struct{}
 
 func (s signal) set() {
@@ -29,9 +32,12 @@ func (s signal) set() {
 	}
 }
 
-// batchedKinds lists the frequent commands, whose events are applied first and written to disk later, in batches. For
-// all other commands, the events are written first, because the node acts on them at once. For example, once the node
-// has started to refuse a broker's old key, a crash must not make it forget the new key.
+// batchedKinds lists the frequent commands, whose events are applied to the state first and written to disk later, in
+// batches.
+//
+// The events of all other commands are written first, because they can immediately change how the node behaves. For
+// example, a policy may replace a broker's key. Once the node refuses the old key, a crash must not make it forget the
+// new one.
 var batchedKinds = []fsm.CommandKind{fsm.FileRequest, fsm.FileDecision, fsm.IssueCertificate, fsm.EndAccess,
 	fsm.EnrolHost, fsm.ReportHost}
 
@@ -41,8 +47,8 @@ func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]by
 		if err := m.flush(); err != nil {
 			return err
 		}
-		// Write these events before applying them. They are still queued below, which is harmless, because appending a
-		// stored event again only compares it.
+		// Write these events to disk before applying them. The code below queues them for writing again. That is
+		// harmless, because the event log only checks that an event it already has is identical.
 		if err := m.appendOrFree(m.state.Index(), leaves); err != nil {
 			return err
 		}
@@ -85,8 +91,8 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 		m.mu.RLock()
 		empty := len(m.unstored) == 0
 		m.mu.RUnlock()
-		// There is nothing to write yet. Leave any m.awaited signal pending, so that the events that a caller is
-		// waiting for are written without delay when they arrive.
+		// If there is nothing to write, start over without consuming the m.awaited signal. The signal may be meant for
+		// events that are about to arrive, and those must be written without delay.
 		if empty {
 			continue
 		}

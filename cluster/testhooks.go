@@ -9,12 +9,13 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// Seams are hooks through which tests change a node's behaviour. Production uses the zero value, and the layout test
-// checks that no program names this type. Any field may be nil.
+// Seams are hooks through which tests change a node's behaviour. Any field may be nil. Production uses the zero value,
+// and a test in cmd/layout_test.go checks that no program refers to this type.
 type Seams struct {
 	// Write wraps each durable write. It can call do, or return an error instead.
 	Write func(at Point, do func() error) error
-	// Pass is called at points where no lock is held and no write is in progress, so it may block.
+	// Pass is called when the node reaches a Point that is not a disk write. No lock is held, so a test may block in it
+	// to delay the node.
 	Pass func(at Point)
 	// Tune changes how raft is run.
 	Tune func(*raft.Config)
@@ -45,7 +46,7 @@ const (
 	// PointEvents is the write of a batch of events to events.db.
 	PointEvents   Point = "events"
 	PointSnapshot Point = "snapshot" // writing a raft snapshot to disk
-	PointSeal     Point = "seal"     // one step that moves events from events.db into sealed files
+	PointSeal     Point = "seal"     // one step of moving old events from events.db into compressed files
 	PointDrop     Point = "drop"     // an archive snapshot replaces the archived events
 )
 
@@ -103,7 +104,8 @@ func (s seamedLog) DeleteRange(first, last uint64) error {
 	return s.seams.write(PointLog, func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
-// seamedVotes is raft's store for the term and vote, with every write passed through Seams.Write.
+// seamedVotes wraps raft's store for the term and vote, so that tests can intercept each write with the hook
+// Seams.Write.
 type seamedVotes struct {
 	raft.StableStore
 	seams Seams

@@ -14,8 +14,8 @@ const (
 	// early. Those revisions must be verified again at every start.
 	maxReplayedRevisions = 2
 	trailingCommands     = 10240
-	// snapshotCheck is short so that a broker that restarts every few seconds still takes snapshots. Otherwise it would
-	// replay more entries at each start.
+	// snapshotCheck is how often raft checks whether a snapshot is due. It is short, so that even a broker that
+	// restarts every few seconds takes snapshots. Otherwise each start would have more entries to replay than the last.
 	snapshotCheck  = 2 * time.Second
 	enqueueTimeout = 5 * time.Second
 	// announceDelay is how long the leader waits before announcing a commit, in case the next entry tells the followers
@@ -26,7 +26,8 @@ const (
 	// Followers start an election after hearing no leader for 1 to 3 times heartbeatTimeout.
 	heartbeatTimeout = 500 * time.Millisecond
 	electionTimeout  = 1000 * time.Millisecond // A candidate retries an election after 1 to 2 times electionTimeout.
-	// A leader steps down after this long without a majority, which is before any follower starts an election.
+	// A leader steps down if it cannot reach a majority for leaseTimeout. This is less than heartbeatTimeout, so the
+	// leader is gone before any follower starts an election.
 	leaseTimeout = 400 * time.Millisecond
 )
 

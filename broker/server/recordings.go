@@ -49,9 +49,11 @@ func (s *Server) newPieces(store *recordingstore.Store) *recordingstore.Cluster 
 	}}
 }
 
-// withPieces wraps a handler for recordings. If this broker has no store, it refuses the call so that the client tries
-// another broker. It logs at most one failure a minute, because with a full disk every upload fails, and those messages
-// would push alerts out of the journal.
+// withPieces wraps a handler that needs the recording store. If this broker has no store, the call is refused, so that
+// the client tries another broker.
+//
+// At most one failure a minute is logged. On a full disk every upload fails, and logging them all would push alerts out
+// of the systemd journal.
 func (s *Server) withPieces(handle handler) handler {
 	logging := rate.Sometimes{Interval: time.Minute}
 	return func(w http.ResponseWriter, r *http.Request) (answer any, err error) {
@@ -67,9 +69,11 @@ func (s *Server) withPieces(handle handler) handler {
 	}
 }
 
-// putPiece stores a recording chunk. The caller must be the enrolled host that signed the chunk and is named in its
-// header. putPiece does not check whether the session should have been recorded, because readers compare chunks with
-// the audit log.
+// putPiece stores a chunk of a session recording. The caller must be an enrolled host, and the chunk must name that
+// host and be signed by it.
+//
+// There is no check that the session was supposed to be recorded, because whoever downloads a recording verifies its
+// chunks against the audit log.
 func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	key, _ := hostKey(r)
 	var host fsm.EnrolledHost
@@ -123,9 +127,9 @@ func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 	return piece, err
 }
 
-// checkReadsRecordings lets a caller download recordings only if the caller may read the audit log. Having held or
-// approved the grant is not enough. Recordings are encrypted, but such a user could keep a copy until a decryption key
-// leaks.
+// checkReadsRecordings lets a caller download recordings only if the caller may read the audit log. Being the grant's
+// holder or approver is not enough. Although recordings are encrypted, such a user could keep a copy and read it if a
+// decryption key ever leaked.
 func (s *Server) checkReadsRecordings(r *http.Request) error { return s.checkAuditLogAccess(r, true) }
 
 func (s *Server) recordings(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -257,15 +261,16 @@ func (s *Server) keepPieces(ctx context.Context) error {
 
 	isAlone := len(s.member.Chain().Current().Brokers) == 1
 	if isAlone && agreed.Sub(statement.Time(s.lastReadAt.Load())) > statement.Day {
-		// Delete nothing, because the clock may have jumped forward. A lone broker can check its clock only against the
-		// timestamps in users' signed API calls, and it has seen none for a day.
+		// Delete nothing, because the clock may have jumped forward, which would make recordings look expired. A broker
+		// without peers can check its clock only against the timestamps in users' signed API calls, and this broker has
+		// accepted no such call for a day.
 		return nil
 	}
 	return cmp.Or(s.pieces.Store.Expire(ctx, keep, longest, agreed), s.pieces.Repair(ctx))
 }
 
-// PiecesBehind returns the replication lag of recordings: how many bytes of each other broker's chunk journals this
-// broker has yet to copy.
+// PiecesBehind returns how far this broker lags behind each other broker in copying recordings. Every broker lists its
+// chunks in journal files, and the lag is the number of bytes in those files that this broker has yet to process.
 func (s *Server) PiecesBehind() map[statement.BrokerName]int64 {
 	if s.pieces == nil {
 		return nil

@@ -17,14 +17,18 @@ import (
 // sumPause is how often the leader logs the totals of refusals that exceeded a daily budget.
 const sumPause = 5 * time.Minute
 
-// refusalSums counts the refusals that were not logged individually because a daily budget was used up. The counts are
-// only in memory: a broker loses them when it stops, and a former leader keeps them until it is elected again.
+// refusalSums counts the refusals that were left out of the audit log because the signer had reached its daily limit of
+// logged bytes.
+//
+// The counts are only in memory, so a broker loses them when it stops. Only the leader can log them, so a former leader
+// keeps its counts until it is elected again.
 type refusalSums struct {
 	mu   sync.Mutex // guards sums
 	sums map[event.Spender]event.RefusalSum
 }
 
-// count counts a refusal if a daily budget kept it out of the audit log, and reports whether it did.
+// count adds a refusal to the totals if it was left out of the audit log because the signer had reached its daily
+// limit. It reports whether the refusal was added.
 func (r *refusalSums) count(refusal error, now statement.Time) bool {
 	u, is := errors.AsType[fsm.Unrecorded](refusal)
 	if is {
@@ -54,7 +58,8 @@ func (r *refusalSums) take() []event.RefusalSum {
 	return slices.Collect(maps.Values(r.sums))
 }
 
-// SumRefusals writes the totals of unlogged refusals to the audit log every sumPause, until ctx ends.
+// SumRefusals periodically writes to the audit log how many refusals were not logged individually. It runs until ctx
+// ends.
 func (s *Server) SumRefusals(ctx context.Context) {
 	for backoff.Sleep(ctx, sumPause) {
 		s.recordRefusalSums(ctx)

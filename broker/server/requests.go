@@ -99,7 +99,8 @@ func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler 
 			return nil, err
 		}
 
-		// An error only means that the newest requests are shown without details from the history.
+		// Bring the audit log's index up to date. If that fails, the newest requests are merely shown with fewer
+		// details.
 		_ = s.updateHistory(r.Context())
 		for i, one := range found {
 			s.addHistory(&answer.Requests[i], one)
@@ -163,8 +164,8 @@ func (a personRead) budget(who fsm.Signer, name statement.RoleName) *api.BudgetV
 	return &api.BudgetView{Time: b.Time, Per: b.Per, Used: a.state.Used(who, name, b.Per, a.now)}
 }
 
-// decisions decodes the approvals and denials in a grant proof for display. Their signatures were verified when they
-// were filed, and verifying them again for every reader would block the cluster.
+// decisions decodes the approvals and denials in a grant proof for display. It does not verify their signatures, which
+// were verified on submission. Repeating that for every API call would hold up the cluster.
 func decisions(d broker.Dossier) []api.DecisionView {
 	var views []api.DecisionView
 	for _, proof := range d.Decisions {
@@ -191,7 +192,8 @@ func (a personRead) grantView(r fsm.Request) api.GrantView {
 	return view
 }
 
-// isBlocked reports whether so many approvers are blocked that a required approval cannot be given.
+// isBlocked reports whether a required approval can no longer be given, because too many of the possible approvers have
+// had all their keys blocked.
 func (a personRead) isBlocked(need broker.Need) bool {
 	works := func(key statement.Key) bool { return a.state.CheckNotBlocked(key) == nil }
 	able := 0

@@ -40,21 +40,23 @@ type Cluster interface {
 	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
 	// ReadLinearizableForHost is ReadLinearizable in a separate queue for hosts' streams, where it may wait longer.
 	ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error
-	// ReadUnconfirmed calls fn with the local state without confirming leadership, so the state may be stale. A
-	// decision based on it must be confirmed by a commit.
+	// ReadUnconfirmed calls fn with the state. A leader skips checking that it still leads, so the state may be stale.
+	// Rely on the result only together with a successful commit, which proves the leadership.
 	ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error
 	// Events returns at most limit committed events, starting at index, encoded as in the audit log. It also returns a
 	// channel that is closed when more events are committed.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
-	// Sum returns the hash chain's value after the given number of events, which must exist.
+	// Sum returns the running checksum of the audit log after the given number of events. The log must have at least
+	// that many.
 	Sum(events uint64) (statement.Hash, error)
-	// First returns the index of the first event that this broker has not dropped. For an earlier index, Events returns
-	// a single event if the archive snapshot kept it, and otherwise carryover.ErrArchived.
+	// First returns the index of the oldest event that this broker has not deleted after archiving. For an earlier
+	// index, Events returns carryover.ErrArchived. The exception is the few events that are included in the archive
+	// snapshot, which can be read one at a time.
 	First() uint64
 	// Carryover reads the archive snapshot that replaces the events before First, or returns nil if there is none.
 	Carryover() (*carryover.Carryover, error)
-	// CarryoverProof returns the number of dropped events, and the operator's signed message that authorises their
-	// archive snapshot. The message is nil if no events were dropped.
+	// CarryoverProof returns how many archived events this broker has deleted. It also returns the message in which an
+	// operator signed the archive snapshot that replaces them, or nil if no events were deleted.
 	CarryoverProof() (uint64, *statement.Proof, error)
 }
 
@@ -80,7 +82,7 @@ const (
 	finishTimeout = 500 * time.Millisecond
 	maxHeader     = 56 << 10 // in bytes; enough for two signed messages in base64
 	maxFiling     = 128      // signed messages that are verified and decided at once
-	maxLarge      = 4        // concurrent messages so large that they can only be a policy
+	maxLarge      = 4        // oversized messages that are handled at once; only a policy may be oversized
 	maxReporting  = 32       // host reports that are handled at once; they do not count towards maxFiling
 )
 
@@ -92,10 +94,10 @@ type Config struct {
 	Member  Member
 	CA      ssh.Signer
 	Seeds   ed25519.PrivateKey // the broker's identity key, which decrypts TOTP secrets; if nil, no codes can be checked
-	// FormerSeeds are earlier identity keys of this broker or a lost one. They are only used to re-encrypt TOTP
-	// secrets.
+	// FormerSeeds are old identity keys, either of this broker or of a broker that was lost. They are used only to
+	// decrypt TOTP secrets, so that those can be re-encrypted to the current keys.
 	FormerSeeds []ed25519.PrivateKey
-	AuditLog    audit.Source    // this broker's audit log: its newest checkpoint and its tiles
+	AuditLog    audit.Source    // reads the files of this broker's published audit log, including the newest checkpoint
 	OwnAuditLog audit.Source    // like AuditLog, but never contacts another broker; defaults to AuditLog
 	Published   <-chan struct{} // closed once AuditLog has a checkpoint; if nil, hosts do not wait for one
 	Now         func() statement.Time
@@ -105,7 +107,7 @@ type Config struct {
 	History    *history.History      // if nil, the server creates its own
 	Deliveries func() api.Deliveries // the status of notifications; nil if there are none
 	Pieces     *recordingstore.Store // nil if this broker stores no recordings
-	Mailboxes  *mailbox.Store        // nil if this broker stores no mailboxes
+	Mailboxes  *mailbox.Store        // holds invitations for new hosts and users; nil if this broker stores none
 }
 
 // Server answers every route of package api.
@@ -121,7 +123,8 @@ type Server struct {
 	auditLog    audit.Source
 	ownAuditLog audit.Source
 	published   <-chan struct{}
-	publishWait time.Duration // how long a host's stream waits for the first checkpoint
+	// After startup, a host's stream waits up to this long for the broker to publish its first audit log checkpoint.
+	publishWait time.Duration
 	kept        keptEvents
 	now         func() statement.Time
 	random      io.Reader
@@ -133,27 +136,31 @@ type Server struct {
 	sending     *addressSlots // one slot for each large response in progress
 	slotWait    time.Duration // how long takeSlot waits
 	malformed   atomic.Uint64
-	// lastReadAt is when this broker last accepted a user's signed read request. Such requests are timestamped, so this
-	// broker's clock was about right then.
+	// lastReadAt is when this broker last accepted a user's signed API read. A read is accepted only if its timestamp
+	// is close to this broker's time, so the clock was about right at that moment.
 	lastReadAt  atomic.Int64
 	streams     streamCounts
 	streamTurns streamTurns // paces the sending of frames to hosts
-	// stateTurns paces the reading of the status updates that hosts send. It is separate from streamTurns, so that
-	// those updates do not delay heartbeats.
-	stateTurns   streamTurns
-	hostStreams  hostStreams
-	hostStates   hostStates
-	waker        hostWaker
-	keyPipes     keyPipes
-	events       eventCache
-	encoded      encodedPolicies
-	knownKeys    ratelimit.Limiter // for the keys of users and hosts
-	endKeys      ratelimit.Limiter // for users' messages that remove access, so that other traffic cannot block them
-	unknownKeys  ratelimit.Limiter // for unknown keys, so that made-up keys cannot fill the other limiters
-	signedIn     ratelimit.Limiter // for SSO users and workload identities, regardless of key
-	signedInEnds ratelimit.Limiter // like endKeys, for SSO users and workload identities
+	// stateTurns limits how many goroutines that read hosts' status updates compete for the CPU. It is separate from
+	// streamTurns, so that a flood of updates does not delay the heartbeats to hosts.
+	stateTurns  streamTurns
+	hostStreams hostStreams
+	hostStates  hostStates
+	waker       hostWaker
+	keyPipes    keyPipes
+	events      eventCache
+	encoded     encodedPolicies
+	knownKeys   ratelimit.Limiter // limits the messages signed by each key of a known user or host
+	// Users' messages that end access have a separate rate limit, so that other messages cannot use it up.
+	endKeys ratelimit.Limiter
+	// Messages signed by unknown keys have their own limiter, so that made-up keys cannot fill up the tables of the
+	// other limiters.
+	unknownKeys  ratelimit.Limiter
+	signedIn     ratelimit.Limiter // limits each SSO user or workload identity, whichever key it signs with
+	signedInEnds ratelimit.Limiter // limits the messages with which SSO users and workload identities end access
 	poolNetworks ratelimit.Limiter // enrolments in pools, by IPv6 /64
-	refusals     ratelimit.Limiter // for logged refusals of SSO users who are blocked or have no rights
+	// This limits how often a refusal is written to the audit log, for SSO users who are blocked or have no rights.
+	refusals     ratelimit.Limiter
 	refusalSums  refusalSums
 	providers    providers
 	lastSeen     lastSeen
@@ -163,7 +170,7 @@ type Server struct {
 	pieces       *recordingstore.Cluster
 	mailboxes    *mailbox.Store
 	batches      *batchGate
-	putting      inflight.Counter[statement.HostName] // chunks that are being stored
+	putting      inflight.Counter[statement.HostName] // counts each host's recording uploads in progress
 	hostsPerPage int
 	frameTimeout time.Duration // how long a reader of a stream may take for one frame
 	stopping     chan struct{} // closed when Serve ends, which ends the streams
@@ -294,8 +301,8 @@ func (s *Server) readState(ctx context.Context, ask func(*fsm.State) error) erro
 	return cmp.Or(err, refused)
 }
 
-// Malformed returns how many request bodies and headers did not contain a validly signed message. This count is their
-// only trace.
+// Malformed returns how many HTTP requests lacked a validly signed message in their body or headers. Such requests are
+// only counted, and never logged.
 func (s *Server) Malformed() uint64 { return s.malformed.Load() }
 
 // ConnectedHosts returns how many hosts this broker served during the last three heartbeat intervals.
@@ -304,7 +311,8 @@ func (s *Server) ConnectedHosts() int { return s.lastSeen.since(s.now().Add(-3 *
 // ServeHTTP refuses paths that are not in canonical form, and routes all others.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	asked, _, _ := strings.Cut(r.RequestURI, "?")
-	shortest := strings.ReplaceAll(r.URL.Path, "%", "%25") // the name of an SSO user can have a %
+	// The only escape allowed in a path is %25. It is needed because an SSO user's name can contain a percent sign.
+	shortest := strings.ReplaceAll(r.URL.Path, "%", "%25")
 	if asked != shortest || !strings.HasPrefix(asked, "/") || path.Clean(asked) != asked {
 		answerError(w, errNoRoute)
 		return

@@ -71,7 +71,9 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	}
 
 	if isBatch {
-		release() // free the general slot, because openBatch has its own concurrency limit for batches
+		// Free the concurrency slot that all signed messages share. Batches of reports have their own limit, which
+		// openBatch enforces.
+		release()
 	} else if command.Kind == fsm.ReportHost {
 		// Swap the general concurrency slot for one that is only for host reports. After a revocation, all hosts send a
 		// report at the same time, and users must not have to wait behind them.
@@ -126,9 +128,10 @@ type filed struct {
 	isNew bool // false for a replay, which anyone who saw the message can send
 }
 
-// propose runs the leader's checks on a signed message and submits it to the cluster, within the signer's rate limit. A
-// message that adds nothing to the log, such as a replay or one from an unknown key, is refunded. Replaying a user's
-// message therefore cannot use up that user's limit.
+// propose runs the leader's checks on a signed message and submits it to the cluster.
+//
+// The message counts towards the signer's rate limit, unless it adds nothing to the audit log, as with a replay or an
+// unknown key. An attacker therefore cannot use up a user's limit by replaying that user's messages.
 func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm.Command,
 	source netip.Addr) (filed, error) {
 	large := len(proof.Payload) > statement.MaxPayload
@@ -148,8 +151,8 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		return filed{}, err
 	}
 
-	// Read the state to choose the signer's rate limiter and the checks to run. The first read is cheap but may be
-	// stale, so it is repeated as a linearizable read if stale data could change the outcome.
+	// Read the state to choose the signer's rate limiter and the checks to run. Start with a cheap read that may be
+	// stale. If stale data could change the outcome, read again linearizably.
 	var before uint64
 	var checks *neededChecks
 	var limiter *ratelimit.Limiter
@@ -182,7 +185,9 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	}
 
 	var poolSource netip.Addr
-	if fsm.EnrolsInPool(body) { // limit by address, because a pool's machine can sign with a new key each time
+	// Rate-limit enrolments in a host pool by IP address. Limiting by key would not work, because the machine can sign
+	// with a new key each time.
+	if fsm.EnrolsInPool(body) {
 		command.Checks.Source = source.String()
 		who = ratelimit.Sender("the address " + source.String())
 		poolSource = source
@@ -208,17 +213,20 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 
 	outcome, err := s.cluster.Propose(ctx, command)
 	isSummed := s.refusalSums.count(err, s.now())
-	// Refund the rate limit if the message added no event. The exception is a refusal that was only counted, not
-	// logged, after a call to the role's webhook. Refunding that would allow unlimited calls to the webhook.
+	// A message that added no event does not count towards the rate limit. There is one exception: we called the role's
+	// webhook, and the refusal went unlogged only because the signer is over the daily logging budget. A refund would
+	// then let the signer trigger unlimited webhook calls.
 	if outcome.Index < before && !(isSummed && command.Checks.Hook != nil) {
 		refund()
 	}
 	return filed{outcome, outcome.Index >= before}, err
 }
 
-// identify returns the user whom a message names as its sender. If the message has an SSO token, identify verifies the
-// token. That also puts the identity provider's keys in the audit log, where the state machine will need them. Without
-// a token, it does not check that the signing key belongs to the user.
+// identify returns the user whom a message names as its sender.
+//
+// If the message has an SSO token, identify verifies it. This also adds any missing keys of the identity provider to
+// the audit log, because the state machine will need them. If there is no token, identify does not check that the
+// signing key belongs to the user.
 func (s *Server) identify(ctx context.Context, command fsm.Command, body statement.Body) (fsm.Signer, error) {
 	if body == nil {
 		return fsm.Signer{}, nil
@@ -232,9 +240,11 @@ func (s *Server) identify(ctx context.Context, command fsm.Command, body stateme
 	return s.verifySignIn(ctx, command.Proof)
 }
 
-// fetchKeysForEnrolment fetches the keys of the cloud provider that signed a host's token, but only if the state
-// machine needs them. It needs none when a host enrols again with its previous token, so that works while the provider
-// is down. Refusals other than Unavailable are ignored here, because the cluster will check the enrolment itself.
+// fetchKeysForEnrolment fetches a cloud provider's public keys, if the state machine needs them to verify a host's
+// enrolment token. No keys are needed when a host enrols again with its previous token, so that works even while the
+// provider is down.
+//
+// All refusals except Unavailable are ignored, because the cluster checks the enrolment again when it is submitted.
 func (s *Server) fetchKeysForEnrolment(ctx context.Context, command fsm.Command, e statement.Enrolment) error {
 	token, err := statement.Open(e.Token)
 	if err != nil || token.Body.Header().SignIn.IsZero() {
@@ -275,8 +285,9 @@ func (s *Server) verifySignIn(ctx context.Context, proof statement.Proof) (signe
 	return signer, err
 }
 
-// checkReviewable refuses the review of a grant that has not ended, because more may still happen under it. The state
-// machine has to accept such reviews, because existing audit logs contain some.
+// checkReviewable refuses the review of a grant that has not ended, because its holder could still do things that the
+// reviewer has not seen. The check cannot be in the state machine, because existing audit logs contain such premature
+// reviews, and it must keep accepting them.
 func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, now statement.Time) error {
 	review, is := body.(statement.Review)
 	if !is || review.Grant == "" {
@@ -296,8 +307,9 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 		"%s lasts until %s and cannot be reviewed before it ends", review.Grant, r.Grant.Until)
 }
 
-// policyKeys returns the keys of stewards and custodians in the last two policy revisions. The older revision's keys
-// are needed when a signer retries after a lost response, or loses a race with another revision.
+// policyKeys returns the keys of stewards and custodians in the last two policy revisions. The older revision is
+// included because a submitted policy may have been signed under it. That happens when a client retries after a lost
+// response, or when a competing revision was adopted first.
 func policyKeys(chain policy.Chain) []statement.Key {
 	var keys []statement.Key
 	for _, doc := range []*policy.Document{chain.Current(), chain.Until(chain.Ref().Revision - 1).Current()} {
@@ -310,8 +322,8 @@ func policyKeys(chain policy.Chain) []statement.Key {
 	return slices.Compact(keys)
 }
 
-// checkSignatureCount refuses a large policy with more signatures than there are keys to sign it, before any is
-// verified.
+// checkSignatureCount refuses a large policy that has more signatures than there are steward and custodian keys. It
+// runs before any signature is verified.
 func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof) error {
 	return s.readState(ctx, func(state *fsm.State) error {
 		if len(proof.Signatures) <= len(policyKeys(state.Chain())) {
@@ -340,7 +352,8 @@ func firstSigner(proof statement.Proof, command fsm.Command) (statement.Key, sta
 	return opened.Signers[0].Key, opened.Body, nil
 }
 
-// readRest reads the rest of a large body. It sets a short deadline, because the request holds one of only a few slots.
+// readRest reads the rest of a large request body. It sets a short deadline, because only a few large requests are
+// handled at once, and a slow sender would hold up the others.
 func readRest(w http.ResponseWriter, r *http.Request, first []byte) ([]byte, error) {
 	if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTimeout)); err != nil {
 		return nil, err

@@ -9,29 +9,35 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// lostStopTime is how long after a restore a steward may cancel a policy revision that the brokers do not know. The
-// backup may lack a revision that hosts already have, and hosts submit such revisions as soon as they reconnect.
+// lostStopTime is the period after a restore from backup in which a steward may cancel a policy revision that the
+// restored brokers do not know. The backup may predate a revision that hosts have already received, and hosts submit
+// such a revision as soon as they reconnect.
 const lostStopTime = statement.Day
 
-// checkStop checks a "stop", with which a single steward cancels a policy revision that is still waiting to take
-// effect. The stop must name the waiting revision, or one steward could block all changes by using up each next
-// revision number. That revision must be signed by stewards, or one steward could cancel a recovery by the custodians.
+// checkStop validates a "stop": a policy revision with which a single steward cancels another revision that is waiting
+// to take effect.
 //
-// The state machine cannot check this, because it must accept earlier stops when a cluster is founded or restored.
+// The stop must name the revision that is waiting. Otherwise one steward could block all policy changes by taking every
+// next revision number with a stop. Also, stewards must have signed the waiting revision. Otherwise one steward could
+// cancel a recovery by the custodians.
+//
+// These checks cannot be in the state machine, because it must accept past stops when a cluster is created or restored.
 func (s *Server) checkStop(ctx context.Context, command fsm.Command) error {
 	if command.Kind != fsm.AdoptPolicy {
 		return nil
 	}
 	stop, err := policy.Parse(command.Proof.Payload)
 	if err != nil || stop.Stops == "" {
-		return nil // the state machine refuses what does not parse
+		return nil // not a stop, or a malformed policy, which the state machine will refuse
 	}
 
 	return s.readState(ctx, func(state *fsm.State) error {
 		waiting, waits := state.Announced()
 		justRestored := state.Epoch().Number > 0 && s.now() < state.Epoch().Begun.Add(lostStopTime)
 		switch {
-		case stop.Revision <= state.Chain().Ref().Revision: // a replay, or the revision is already in force
+		// The stop's revision number is already used. Either the stop is a replay, or the revision that it cancels has
+		// taken effect.
+		case stop.Revision <= state.Chain().Ref().Revision:
 			return nil
 		case waits && len(waiting.Stewards) == 0:
 			return broker.Refusef(broker.Denied, "have enough stewards sign another revision: pim-ssh policy renew",

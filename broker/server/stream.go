@@ -28,12 +28,13 @@ const (
 	beatGrid        = 250 * time.Millisecond
 	watchersPerName = 8
 	watchersTotal   = 20_000
-	// watchersSignedIn limits the streams of SSO identities, so that a large directory cannot use up the streams that
-	// hosts need.
+	// watchersSignedIn limits the total number of streams opened with an SSO token. Otherwise a company's many SSO
+	// users could reach watchersTotal, and leave no streams for the hosts.
 	watchersSignedIn = 4000
 )
 
-// errGone ends the stream of a reader that disconnected or was too slow; it resumes from where it was.
+// errGone ends a stream whose client disconnected or read too slowly. The client can reconnect and resume where it
+// stopped.
 var errGone = errors.New("the stream's reader disconnected")
 
 // streamCounts counts open streams by their readers' names.
@@ -110,21 +111,26 @@ func (s *Server) readEvents(index uint64) ([]event.Event, <-chan struct{}, error
 // streamReader is the user or host at the other end of a watch stream. It converts events to the frames that this
 // reader may see.
 type streamReader interface {
-	// name is the reader's name in streamCounts.
+	// name identifies the user or host, for the limit on open streams per client.
 	name() string
 	// checkAccess returns an error if the reader has no access in this state. It is called before every batch.
 	checkAccess(*fsm.State) error
 	// openingFrames returns frames that bring the reader up to date without replaying events, given how many events it
 	// has already seen.
 	openingFrames(state *fsm.State, seen uint64) []api.Frame
-	// canResume reports whether to replay this number of missed events instead of sending openingFrames.
+	// canResume reports whether a client that missed this many events should have them replayed. If not, the client is
+	// sent the result of openingFrames instead.
 	canResume(events uint64) bool
-	// resumingFrames returns the first frames of a stream that starts without openingFrames.
+	// resumingFrames returns the frames to send first when a client resumes a stream, before the missed events are
+	// replayed.
 	resumingFrames(*fsm.State) []api.Frame
-	// frames converts consecutive events to frames, using a state that includes those events. It runs under the state's
-	// lock, so it must not read the log. If it needs to, it returns errReadLog and is called again after readLog.
+	// frames converts consecutive events to frames. The given state already includes those events.
+	//
+	// The method runs under the state's lock, so it must not read the audit log. If it needs data from the log, it
+	// returns errReadLog. The caller then calls readLog and tries again.
 	frames(*fsm.State, []event.Event) ([]api.Frame, error)
-	// readLog reads what the frames method needs from the audit log, without holding the state's lock.
+	// readLog is called after frames has returned errReadLog, and loads the missing data from the audit log. It runs
+	// without the state's lock.
 	readLog(context.Context) error
 }
 
@@ -205,7 +211,8 @@ func (s *Server) watcher(r *http.Request) (streamReader, error) {
 	}
 	shown, err := s.openRead(r)
 	if err == nil && shown.session != nil && !shown.session.Body.Header().SignIn.IsZero() {
-		err = s.readAs(r.Context(), &shown, func(personRead) error { return nil }) // fetches the identity provider's keys if necessary
+		// Do an empty read as this user, because that fetches the identity provider's keys if the SSO token needs them.
+		err = s.readAs(r.Context(), &shown, func(personRead) error { return nil })
 	}
 	if err != nil {
 		return nil, err
@@ -220,22 +227,25 @@ type stream struct {
 	out     http.ResponseWriter
 	control *http.ResponseController
 	next    uint64          // index of the first event that is not sent yet
-	copyAt  chan netip.Addr // receives the address of a clone of the host; nil for users
-	blocks  *blockFeed      // nil for users, and for hosts before 0.3.0
-	// Wakes signals when a new event may concern the host. It is nil for a user's stream, which wakes for every event.
+	copyAt  chan netip.Addr // receives the address of another machine that uses this host's identity; nil for users
+	blocks  *blockFeed      // tracks the key blocks sent to a host; nil for users, and for hosts older than 0.3.0
+	// wakes notifies a host's stream of new events that may concern the host. It is nil for a user's stream, which is
+	// woken by every event.
 	wakes    *subscription
 	turns    streamTurns // paces hosts' streams; nil for users
 	lastView stateView
-	// sentView is the newest view of the state that the client has caught up with: all of its events have been sent.
+	// sentView is the latest read of the state that the client has caught up with. The client has been sent every event
+	// that existed at that read.
 	sentView stateView
 
 	knownRules int // the newest rules version that the reader supports
 }
 
-// authorise checks the reader's access, and determines where the stream begins and with which frames. It sends nothing,
-// so the caller can still respond with an HTTP error.
+// authorise checks that the client may read the stream, sets the index of the first event to send, and returns the
+// initial frames. It sends nothing, so the caller can still respond with an HTTP error.
 func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []api.Frame, err error) {
-	// A user's stream skips archived events. A host that missed some of them gets the opening frames instead.
+	// Events before this index were archived and cannot be replayed. A user's stream skips them. A host that missed any
+	// of them is sent a listing of the current state instead.
 	first := st.server.cluster.First()
 	_, isPerson := st.reader.(*personReader)
 	st.next = first
@@ -257,9 +267,8 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 	return opening, err
 }
 
-// openAt returns the initial frames, which bring the client up to date with state, and makes the stream continue with
-// the next new event. If this kind of client gets no initial frames, the stream replays all events that this broker
-// holds instead.
+// openAt returns frames that describe the current state to a host, and positions the stream at the next new event. A
+// user gets no such frames, so a user's stream starts at the oldest event that this broker holds.
 func (st *stream) openAt(state *fsm.State, seen uint64) []api.Frame {
 	opening := st.reader.openingFrames(state, seen)
 	if opening != nil {
@@ -268,12 +277,13 @@ func (st *stream) openAt(state *fsm.State, seen uint64) []api.Frame {
 	return opening
 }
 
-// start sends the status and the opening frames.
+// start sends the HTTP status and headers, followed by the stream's initial frames.
 func (st *stream) start(opening []api.Frame) error {
 	st.out.Header().Set("Content-Type", "application/x-ndjson")
 	st.out.Header().Set("Cache-Control", "no-store")
 	st.out.WriteHeader(http.StatusOK)
-	if len(opening) == 0 && st.control.Flush() != nil { // flush the headers, so that the reader sees that the stream is open
+	// If there are no frames to send yet, flush the headers anyway, so that the client sees that the stream is open.
+	if len(opening) == 0 && st.control.Flush() != nil {
 		return errGone
 	}
 	return st.write(opening)
@@ -283,8 +293,9 @@ func (st *stream) start(opening []api.Frame) error {
 func (st *stream) follow(ctx context.Context) error {
 	beats := time.NewTimer(untilNextBeat(time.Now()))
 	defer beats.Stop()
-	// A heartbeat says that the client is up to date, so it waits until a fresh view of the state has been sent in
-	// full. The variable due is the number of that view, or 0 if no heartbeat is pending.
+	// A heartbeat tells the client that it is up to date. So before each heartbeat, read the state again and send all
+	// events up to that point. The variable due holds the sequence number of that read, or 0 if no heartbeat is
+	// pending.
 	due := st.lastView.number + 1
 	for {
 		grown, more, err := st.sendBatch(ctx)
@@ -325,8 +336,9 @@ func (st *stream) follow(ctx context.Context) error {
 	}
 }
 
-// untilNextBeat returns api.BeatEvery, shortened so that the heartbeat falls on a multiple of beatGrid. Streams whose
-// heartbeats coincide share one query to the leader.
+// untilNextBeat returns the time until a stream's next heartbeat. That is about api.BeatEvery seconds, rounded so that
+// the heartbeat falls on a multiple of beatGrid. Many streams then send their heartbeats at the same moment, and can
+// share one query to the leader.
 func untilNextBeat(now time.Time) time.Duration {
 	return api.BeatEvery*time.Second - now.Sub(now.Truncate(beatGrid))
 }
@@ -362,21 +374,21 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 
 	st.next += uint64(len(events))
 	for _, l := range []stateView{st.lastView, now} {
-		// Count a view as sent only if all of its events have been sent. The state was read after this batch of events,
-		// so it may include newer ones.
+		// The client has caught up with a read of the state only if it has all events that existed at that read. That
+		// may not hold for the latest read, because more events can have been committed since this batch was fetched.
 		if st.next >= l.events {
 			st.sentView = l
 		}
 	}
 	st.lastView = now
 
-	// If the host was just told of its removal, have the caller fetch the next batch at once. The access check there
-	// ends the stream, so a removed host gets no further heartbeat.
+	// If the last frame tells the host that it was removed, report that more may follow. The caller then calls
+	// sendBatch again at once, and the access check ends the stream before the host gets another heartbeat.
 	removed := len(frames) > 0 && frames[len(frames)-1].Removal != nil
 	return grown, removed || len(events) == batch, st.write(frames)
 }
 
-// framesFor turns events into frames for the reader, if it may still read.
+// framesFor checks that the client still has access, and converts events to the frames that the client may see.
 func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stateView) (frames []api.Frame,
 	err error) {
 	read := st.server.cluster.ReadLinearizable

@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// sameAccount compares the caller's account with one that a host reported. It ignores case for directory users, whose
-// token may capitalise the account differently.
+// sameAccount reports whether the caller's Unix account is the one that a host reported. It ignores case for SSO users
+// whom the policy does not list, because their token may say Alice where the host says alice.
 func sameAccount(caller fsm.Signer, own, named statement.Account) bool {
 	return own == named || (caller.Person.FromDirectory() && own.Folded() == named.Folded())
 }

@@ -11,14 +11,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Leader has the cluster's methods that Sweep calls. They are documented in the Cluster and Peer interfaces.
+// Leader is the part of the cluster that Sweep uses. See the Cluster and Peer interfaces for what the methods do.
 type Leader interface {
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
 	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
 }
 
-// compareAfter is the number of events after which brokers compare their states' digests, if no expiry triggers a
-// comparison sooner.
+// compareAfter is how many events may pass before the brokers check that they all have the same state, by comparing
+// digests. They also compare whenever Sweep logs an expiry.
 const compareAfter = 1000
 
 // Sweep runs on the leader. It logs the expiry of grants and requests, and has the brokers compare their states. It
@@ -32,7 +32,7 @@ type Sweep struct {
 	Every   time.Duration // the interval between sweeps, typically a few seconds
 	Log     *slog.Logger
 
-	compared uint64 // the event index at which brokers last compared their states
+	compared uint64 // the number of events when the brokers last checked that their states are equal
 }
 
 // Run sweeps at every interval until ctx ends.
@@ -59,8 +59,8 @@ func (s *Sweep) once(ctx context.Context) {
 			command := fsm.TickAt(s.Now(), &fsm.StateAt{Index: state.Index()})
 			digest = state.DigestLater()
 			for _, start := range state.Starts(s.Now()) {
-				// Check the role's working hours against the grant's scheduled start, not the current time. The same
-				// check was made when the request was submitted.
+				// Check that a scheduled grant starts within the role's working hours. Use the scheduled start rather
+				// than the current time, as the check did when the request was submitted.
 				within, local := start.Hours.At(start.From, time.LoadLocation)
 				command.Starts = append(command.Starts,
 					event.StartCheck{Grant: start.Grant, Checks: broker.ProposerChecks{Hours: within, Local: local}})

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// errOthersSeed means that a TOTP secret belongs to another user. Accepting a copy of it would let an attacker test
-// that user's codes.
+// errOthersSeed means that an encrypted TOTP secret belongs to another user. Without this check, an attacker could
+// enrol a copy of a victim's encrypted secret as their own, and use it to test guesses of the victim's codes.
 var errOthersSeed = errors.New("the TOTP secret belongs to a different user")
 
 // checkCode decrypts a user's TOTP secret with this broker's identity key, and checks a TOTP or recovery code against

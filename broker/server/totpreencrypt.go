@@ -19,17 +19,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A user encrypts their TOTP secret (the "seed") to the brokers that the policy lists at enrolment. When the policy
-// later lists a new identity key, the leader re-encrypts the secret, or has a broker that can decrypt it do so. The
-// plaintext exists only in memory.
+// This file keeps users' TOTP secrets ("seeds") readable by every broker. When a user sets up TOTP, the secret is
+// encrypted to the brokers that the policy lists at that time. If the policy later lists a new broker key, the leader
+// re-encrypts the secret. A leader that cannot decrypt it asks another broker to do the job. The plaintext exists only
+// in memory.
 
 // Intervals between checks for TOTP secrets that need re-encryption.
 const (
 	resealEvery      = 2 * time.Second
-	resealRetryEvery = 30 * time.Second // after some secrets could not be re-encrypted
+	resealRetryEvery = 30 * time.Second // the longer interval after a round in which some re-encryptions failed
 )
 
-// recipients maps each broker in a policy to its recipient ID in encrypted TOTP secrets.
+// recipients maps each broker in a policy to an ID for its key. An encrypted TOTP secret contains the IDs of the keys
+// that can decrypt it.
 type recipients map[statement.BrokerName]totp.Recipient
 
 func recipientsOf(doc *policy.Document) recipients {

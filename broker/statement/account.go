@@ -14,8 +14,11 @@ type Account string
 // maxAccount is the longest account in bytes. pam/module/client.h has the same limit.
 const maxAccount = 128
 
-// accountName allows no character that is special in sshd's patterns, lists or paths. It lists the Latin letters by
-// code point, because Unicode's classes change with Go's version and all brokers must reach the same result.
+// accountName matches valid account names. It excludes all characters that are special in sshd's patterns, lists or
+// paths.
+//
+// Accented Latin letters are listed by code point rather than by Unicode class. The classes change between Go versions,
+// and all brokers must accept exactly the same names.
 var accountName = regexp.MustCompile(strings.ReplaceAll(`^([L][L.-]*\\)?[L][L.@'-]*$`, "L",
 	`\w\x{C0}-\x{D6}\x{D8}-\x{F6}\x{F8}-\x{17F}`))
 

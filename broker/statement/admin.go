@@ -2,7 +2,7 @@ package statement
 
 import "fmt"
 
-// Admin names the rights over pim-ssh itself that a role can give. The zero value gives none.
+// Admin is an administrative right in pim-ssh that a role can give: operator or auditor. The zero value means neither.
 type Admin string
 
 // The admin rights that a role can give. No role can make a user a steward, because the policy must list stewards by

@@ -15,7 +15,7 @@ type Archive struct {
 	Size      uint64 `json:"size"`      // how many events; a multiple of ArchiveStep
 	Root      Hash   `json:"root"`      // Merkle tree root of the archived events
 	Until     Time   `json:"until"`     // time of the last archived event
-	Carryover Hash   `json:"carryover"` // hash of the archive snapshot; see broker/audit/archive/carryover
+	Carryover Hash   `json:"carryover"` // hash of the archive snapshot, which holds the state after the archived events
 }
 
 func (Archive) kind() Kind { return KindArchive }

@@ -9,8 +9,8 @@ import (
 // MaxBatch is how many reports one batch holds. Its payload is bounded by MaxPayload too.
 const MaxBatch = 1000
 
-// Routine is one report inside a batch of reports. It omits the fields that the whole batch shares: Host, Grant,
-// Sequence and Order.
+// Routine is one report inside a batch, such as the start of a session or a sudo command. It has no Host, Grant,
+// Sequence or Order field, because the enclosing Report holds those for the whole batch.
 type Routine struct {
 	What    ReportWhat `json:"what"` // must satisfy IsRoutine
 	Session string     `json:"session,omitzero"`
@@ -23,7 +23,8 @@ type Routine struct {
 	Extra   Extra      `json:"extra,omitzero"` // requires rules version 7
 }
 
-// IsRoutine reports whether reports of this kind may be batched. Such reports never affect the brokers' decisions.
+// IsRoutine reports whether a host may send this kind of report in a batch. These kinds only describe activity, and
+// never affect what the brokers decide.
 func (w ReportWhat) IsRoutine() bool {
 	return w == SessionOpened || w == SessionClosed || w == CommandRan || w == SessionRecorded
 }

@@ -10,7 +10,7 @@ import (
 type Block struct {
 	Head `json:",embed"`
 	Of   Person `json:"of"`
-	Keys []Key  `json:"keys"` // sorted, unique
+	Keys []Key  `json:"keys"` // the keys to block or unblock; sorted and unique
 	Lift bool   `json:"lift,omitzero"`
 	Why  string `json:"why"` // 1–1000 bytes of UTF-8
 }

@@ -11,21 +11,21 @@ import (
 // custodians' keys or at the console. These reports require rules version 5. A host keeps them on disk until a broker
 // says that this version is in force.
 
-// maxEntered limits the items in an "entered" report, because brokers keep them until the break-glass session is
-// reviewed.
+// maxEntered limits the length of Report.Items in a HostEntered report, because brokers must keep those items until
+// somebody has reviewed the break-glass session.
 const maxEntered = 20
 
 // Prefixes of the items in break-glass reports. Brokers of every release refuse other prefixes, so the text must not
 // change.
 const (
-	ItemCustodian = "custodian: " // precedes "NAME: FINGERPRINT" of an accepted key, in a HostEntered report
+	ItemCustodian = "custodian: " // in HostEntered: "custodian: NAME: FINGERPRINT" for each key used to log in
 	ItemTTY       = "tty: "       // precedes the terminal of a root login, in a HostEntered report
-	ItemRecording = "recording: " // precedes "PATH: HASH" of a sudo recording, in a HostLeft report
-	ItemMissing   = "missing: "   // precedes information that the host lacks, in HostEntered or HostLeft
+	ItemRecording = "recording: " // in HostLeft: "recording: PATH: HASH" for each of sudo's recordings
+	ItemMissing   = "missing: "   // in HostEntered or HostLeft: says what is missing, such as a deleted recording
 )
 
-// Values of Service in break-glass reports. serviceAgent is used for drills, and to report a gap in the host's files of
-// break-glass sessions.
+// The values of Report.Service in break-glass reports. The agent uses serviceAgent to report a drill, or that the file
+// in which the host noted a break-glass session is missing or corrupt.
 const (
 	serviceSSH     = "sshd"
 	serviceConsole = "login"
@@ -88,7 +88,8 @@ func (r Report) checkBreakglassSession() error {
 	return nil
 }
 
-// breakglassItems returns the kinds of items that the report may have, which depend on its service and account.
+// breakglassItems returns the prefixes, such as ItemCustodian, that are allowed in r.Items. They depend on the kind of
+// login, which r.Service and r.Account identify.
 func (r Report) breakglassItems() ([]string, error) {
 	if r.What == HostEntered && (len(r.Items) == 0 || len(r.Items) > maxEntered) {
 		return nil, fmt.Errorf("entered: has %d items, but 1 to %d are required", len(r.Items), maxEntered)

@@ -14,9 +14,9 @@ const (
 	MaxReason   = 1000 // bytes
 	MaxTicket   = 200  // bytes
 	MaxLabels   = 64
-	MaxLifetime = 366 * Day // limits a message's validity and the duration that it requests
+	MaxLifetime = 366 * Day // the longest that a message can be valid, and the longest duration that it can request
 	MaxSession  = 12 * 60 * 60
-	MaxRead     = 60 // seconds
+	MaxRead     = 60 // the longest that a signed API read can be valid, in seconds
 	maxPath     = 4096
 )
 
@@ -32,8 +32,8 @@ const (
 // Namespace returns the SSHSIG namespace of this kind, so that a signature is never valid for another kind.
 func (k Kind) Namespace() string { return string(k) + "@pim-ssh" }
 
-// signatures returns how many signatures a message of this kind needs, and how many more it may have: custodians may
-// also sign a restore.
+// signatures returns how many signatures a message of this kind must have, and how many more it may have. Only a
+// restore may have more, because custodians can add theirs to the operator's.
 func (k Kind) signatures() (required, optional int) {
 	switch k {
 	case KindEnrolment:
@@ -101,7 +101,8 @@ func inField(field string, err error) error {
 	return nil
 }
 
-// checkParses checks a value's syntax. Decoding does that too, but the value may be absent or have been built in code.
+// checkParses checks a field's syntax with the given parser. JSON decoding runs the same parser, but not for a field
+// that is absent, or for a message that was built in Go code.
 func checkParses[T ~string](field string, v T, parse func(string) (T, error)) error {
 	_, err := parse(string(v))
 	return inField(field, err)

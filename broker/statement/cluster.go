@@ -10,7 +10,7 @@ type ClusterChange string
 
 // The changes that an operator can make to the cluster.
 const (
-	AddBroker       ClusterChange = "add"    // adds a broker, identified by its Disk
+	AddBroker       ClusterChange = "add"    // adds a broker, identified by its name and disk ID
 	RemoveBroker    ClusterChange = "remove" // removes a broker; its disk can never come back
 	SetRulesVersion ClusterChange = "rules"  // sets the rules version that all brokers apply
 )
@@ -20,7 +20,8 @@ type Cluster struct {
 	Head   `json:",embed"`
 	Action ClusterChange `json:"action"`
 	Broker BrokerName    `json:"broker,omitzero"` // required for AddBroker and RemoveBroker
-	// Disk is required for AddBroker. RemoveBroker requires it too, except for a founding broker's original disk.
+	// Disk is the disk ID of the broker to add or remove. It may be omitted only to remove the disk that one of the
+	// cluster's original brokers started with.
 	Disk     Disk   `json:"disk,omitzero"`
 	Watching bool   `json:"watching,omitzero"` // for AddBroker: the broker replicates but does not vote
 	Rules    int    `json:"rules,omitzero"`    // for SetRulesVersion: the new version, at least 2

@@ -23,15 +23,18 @@ func (d Drill) check() error {
 // MaxSpanned is how many break-glass sessions one review can close.
 const MaxSpanned = 2000
 
-// BreakglassSpan selects the unreviewed break-glass sessions whose reports lie in a range of event indexes. It is a range
-// rather than a list to keep it small, because the audit log repeats the review for each session.
+// BreakglassSpan selects the break-glass sessions that one review covers: all unreviewed sessions that were reported in
+// the events from index First to index Last.
+//
+// The audit log stores a copy of the review for each session, so a range is used rather than a list to keep the review
+// small.
 type BreakglassSpan struct {
 	First  uint64   `json:"first"`
 	Last   uint64   `json:"last"`
-	Except []uint64 `json:"except,omitempty"` // sorted, unique
+	Except []uint64 `json:"except,omitempty"` // event indexes to leave out of the range; sorted and unique
 }
 
-// Has reports whether the span has the event with this index.
+// Has reports whether an event index is within the range and not listed in s.Except.
 func (s BreakglassSpan) Has(index uint64) bool {
 	_, excepted := slices.BinarySearch(s.Except, index)
 	return s.First <= index && index <= s.Last && !excepted

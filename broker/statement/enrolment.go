@@ -5,8 +5,9 @@ import (
 	"fmt"
 )
 
-// Enrolment binds a host's identity and ssh host keys to an operator's token. It has two signatures: by the token's
-// key, then by the identity key.
+// Enrolment is the message with which a host registers its identity key and SSH host keys. It includes the HostToken
+// that allows the host to enrol. It is signed twice: first with the token's one-time key, then with the host's identity
+// key.
 type Enrolment struct {
 	Head      `json:",embed"`
 	Token     Proof `json:"token"`
@@ -48,8 +49,8 @@ func (e Enrolment) checkSigners(signers []Signer) error {
 		return errors.New("token: it is for another deployment")
 	case token.Name != e.Host:
 		return fmt.Errorf("token: it is for host %s, not %s", token.Name, e.Host)
-	// Pool hosts are exempt from this check. If the brokers have removed such a host, it may enrol again with its old
-	// token.
+	// Refuse an expired token, unless the host is in a pool. A pool's host may enrol again with its old token after the
+	// brokers have removed it.
 	case e.Created > token.Expires && token.Pool == "":
 		return fmt.Errorf("token: expired at %s: ask an operator for a new one with pim-ssh host token", token.Expires)
 	case len(signers) != 2 || signers[0].Key != token.Key:

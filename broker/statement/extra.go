@@ -13,13 +13,13 @@ import (
 // maxExtra is the size limit of an Extra, in bytes.
 const maxExtra = 2048
 
-// Extra holds additional fields of a report or a restore, so that a later release can add a field without a new rules
-// version. It is either empty, or a non-empty JSON object in the canonical form of RFC 8785. It requires rules version
-// 7.
+// Extra is a JSON object with additional fields for a Report or Restore message. It lets a later release add a field
+// without a new rules version. It is either "", or a non-empty object in the canonical form of RFC 8785. It requires
+// rules version 7.
 //
-// Programs preserve the whole object, and ignore the members that they do not know. A member must therefore never
-// affect access or any other decision of the brokers, or cause a message to be refused. Readers must cope with a
-// missing Extra, because hosts omit it under older rules versions.
+// Programs pass the whole object on, but ignore the fields that they do not know. So no field in it may ever affect
+// access or any other decision of the brokers, or cause a message to be refused. Code must also cope with an empty
+// Extra, because hosts omit it under older rules versions.
 type Extra string
 
 // MarshalJSON writes the object itself.
@@ -64,7 +64,7 @@ func NotesExtra(notes []string) Extra {
 	return Extra(data)
 }
 
-// NotesIn returns the notes of a report.
+// NotesIn returns the human-readable notes that NotesExtra stored in r.Extra, leaving out any that are not valid text.
 func NotesIn(r Report) []string {
 	var extra endExtra
 	_ = json.Unmarshal([]byte(r.Extra), &extra) // an Extra of any other shape has no notes

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// MaxSealed is the maximum size of an encrypted TOTP seed, in bytes.
+// MaxSealed is the maximum size of an encrypted TOTP secret, in bytes.
 const MaxSealed = 16 << 10
 
 // FactorChange says how a Factor message changes a user's TOTP enrolment.
@@ -13,18 +13,18 @@ type FactorChange string
 
 // The possible changes to a user's TOTP enrolment.
 const (
-	EnrolFactor FactorChange = "enrol" // sets a new seed for the signer
-	ResetFactor FactorChange = "reset" // an operator removes a user's seed, so that the user can enrol again
+	EnrolFactor FactorChange = "enrol" // the signer sets up a new TOTP secret
+	ResetFactor FactorChange = "reset" // an operator removes a user's TOTP secret, so that the user can set up a new one
 )
 
-// Factor enrols or resets a user's TOTP seed.
+// Factor is the signed message that sets up or removes a user's TOTP secret for MFA.
 type Factor struct {
 	Head   `json:",embed"`
 	Action FactorChange `json:"action"`
-	Sealed []byte       `json:"sealed,omitempty"` // for EnrolFactor: the seed and recovery codes, age-encrypted
-	First  string       `json:"first,omitzero"`   // for EnrolFactor: a TOTP code from the new seed
-	Code   string       `json:"code,omitzero"`    // for EnrolFactor: a code from the old seed, or a recovery code
-	Of     Person       `json:"of,omitzero"`      // for ResetFactor: the user whose seed is removed
+	Sealed []byte       `json:"sealed,omitempty"` // for EnrolFactor: the TOTP secret and recovery codes, encrypted with age
+	First  string       `json:"first,omitzero"`   // for EnrolFactor: a TOTP code generated from the new secret
+	Code   string       `json:"code,omitzero"`    // for EnrolFactor: a TOTP code from the previous secret, or a recovery code
+	Of     Person       `json:"of,omitzero"`      // for ResetFactor: the user whose TOTP secret is removed
 	Reason string       `json:"reason,omitzero"`
 }
 
@@ -60,10 +60,10 @@ func (f Factor) check() error {
 type Review struct {
 	Head  `json:",embed"`
 	Grant string `json:"grant,omitzero"` // the full grant ID
-	// Entry identifies a break-glass session by the hash of the host's report about it. If Span is set, Entry is the
-	// combined hash of several reports, from SumOfBreakglass.
+	// Entry identifies the reviewed break-glass session. It is the hash of the host's report about the session. If the
+	// review covers several sessions (see Span), it is the SumOfBreakglass of all their reports.
 	Entry Hash `json:"entry,omitzero"`
-	// Span reviews several break-glass sessions at once. It requires rules version 6.
+	// Span is set if the review covers several break-glass sessions, and says which. It requires rules version 6.
 	Span   *BreakglassSpan `json:"span,omitzero"`
 	Reason string          `json:"reason"`
 }

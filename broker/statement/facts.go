@@ -10,12 +10,12 @@ import (
 // Report.Why and Report.Items remain for human readers. Code should use the methods in this file, which read the field
 // if it is set, and otherwise parse the sentence (sentences.go).
 
-// Order marks a report that was sent out of chronological order.
+// Order says whether a host sent a report out of turn. It is empty for a report that was sent in chronological order.
 type Order string
 
 // The ways in which a report can be out of order.
 const (
-	Ahead Order = "ahead" // the report was sent before reports of earlier events
+	Ahead Order = "ahead" // the report overtook older reports that the host had not sent yet
 	// CaughtUp marks the second copy of a GrantEnded report. The first copy overtook older reports, and this one
 	// confirms that those have now been sent too.
 	CaughtUp Order = "caught-up"
@@ -25,12 +25,11 @@ const (
 // GrantEnded report can be marked this way.
 func (r Report) IsAhead() bool { return r.order() == Ahead }
 
-// IsEndAhead reports whether r says that a grant has ended, but was sent ahead of earlier reports that may still
-// arrive.
+// IsEndAhead reports whether r is a GrantEnded report that overtook older reports. Those may still arrive after it.
 func (r Report) IsEndAhead() bool { return r.What == GrantEnded && r.IsAhead() }
 
-// IsCaughtUp reports whether this repeats a GrantEnded report that was sent ahead, to confirm that all earlier reports
-// have now been sent.
+// IsCaughtUp reports whether r is the second copy of a GrantEnded report. The first copy overtook older reports, and
+// the second confirms that the host has now sent those too.
 func (r Report) IsCaughtUp() bool { return r.order() == CaughtUp }
 
 func (r Report) order() Order {
@@ -77,8 +76,9 @@ func (r Report) WithFields() Report {
 	return r
 }
 
-// WithoutFields returns the report in the form that release 0.3.0 reads, which keeps only the facts written in r.Why
-// and r.Items. Hosts store reports in this form, and send it before rules version 7.
+// WithoutFields returns the report without the fields that rules version 7 added, so that release 0.3.0 can read it.
+// Their information survives only where r.Why or r.Items also has it as text. Hosts use this form to store reports on
+// disk, and to send them under older rules versions.
 func (r Report) WithoutFields() Report {
 	if r.What == GrantEnded && r.Order != "" {
 		r.Why = withOrder(r.Why, r.Order)

@@ -5,23 +5,24 @@ import (
 	"errors"
 )
 
-// HostToken lets one machine enrol under Name. It has the public half of a one-time key. The machine signs its
-// enrolment with the secret half, which never goes to a broker.
+// HostToken is a signed permission for one machine to enrol under the given host name. It contains the public half of a
+// one-time key. The machine signs its enrolment with the private half, which is never sent to a broker.
 type HostToken struct {
 	Head      `json:",embed"`
 	Name      HostName          `json:"name"`
 	Labels    map[string]string `json:"labels"`
 	Addresses []string          `json:"addresses"` // the addresses that ssh clients dial; sorted and unique
-	Key       Key               `json:"key"`       // ssh-ed25519, one-time
+	Key       Key               `json:"key"`       // the one-time Ed25519 key that must sign the enrolment
 	Expires   Time              `json:"expires"`
 
-	// Pool is set for a pool host, whose token is signed by the pool's key or workload identity instead of an operator.
-	// It requires rules version 6.
-	Pool     PoolName `json:"pool,omitzero"`
-	Admitted Time     `json:"admitted,omitzero"` // when the machine got its first token; see AdmittedAt
+	// Pool is set if the host belongs to a pool, a group of hosts that enrol without an operator. The token is then
+	// signed with the pool's key or workload identity. It requires rules version 6.
+	Pool PoolName `json:"pool,omitzero"`
+	// Admitted is when the machine got its first token, if this token is a later one. Use AdmittedAt to read it.
+	Admitted Time `json:"admitted,omitzero"`
 
-	// Batch is the Merkle path from this token to the root that the operator signed (see BatchTokens). It requires
-	// rules version 8.
+	// Batch is set if the operator signed many tokens at once, by signing the root of their Merkle tree (see
+	// BatchTokens). It holds the sibling hashes on the path from this token to that root. It requires rules version 8.
 	Batch []Hash `json:"batch,omitempty"`
 }
 
@@ -39,11 +40,12 @@ func (t HostToken) check() error {
 	)
 }
 
-// MaxPoolToken is the maximum lifetime of a pool host's token. Brokers remember a used token for this long.
+// MaxPoolToken is the longest that an enrolment token for a host in a pool can be valid. It is also how long brokers
+// remember that such a token was used.
 const MaxPoolToken = 7 * Day
 
-// AdmittedAt returns when the machine got its first token. Older requests for its host name are not valid on this
-// machine.
+// AdmittedAt returns when the machine got its first token. An access request that lists this host by name is not valid
+// on this machine if it was made before that time.
 func (t HostToken) AdmittedAt() Time { return cmp.Or(t.Admitted, t.Created) }
 
 func (t HostToken) checkPool() error {

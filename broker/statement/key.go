@@ -190,8 +190,8 @@ func checkApplication(application string) error {
 	return nil
 }
 
-// smallOrder lists the canonical y coordinates of the points whose order divides 8. Anybody can make signatures that
-// verify under such a key. The sign bit is masked before comparing.
+// smallOrder lists the weak Ed25519 public keys, for which anybody can forge signatures. They are the curve points
+// whose order divides 8. Each is given as its canonical y coordinate, so clear a key's sign bit before looking it up.
 var smallOrder = []string{
 	"0000000000000000000000000000000000000000000000000000000000000000",
 	"0100000000000000000000000000000000000000000000000000000000000000",

@@ -159,8 +159,9 @@ func formats(k Key) []string {
 	return []string{k.Type()}
 }
 
-// readSecurityKeyFlags reads the bytes after the signature: none for plain keys, one byte of flags and a counter of
-// four bytes for security keys. A security key must have been touched.
+// readSecurityKeyFlags parses the bytes that follow a signature. A FIDO2 security key appends a flags byte and a
+// four-byte counter, and other keys must append nothing. It fails if the flags show that the user did not touch the
+// security key.
 func readSecurityKeyFlags(k Key, rest []byte) (Signer, error) {
 	if !k.SecurityKey() {
 		if len(rest) != 0 {

@@ -39,7 +39,7 @@ const MaxListed = 500
 type Acknowledgement struct {
 	Head   `json:",embed"`
 	Alerts []AlertID `json:"alerts"`
-	Own    bool      `json:"own,omitzero"` // must be set to close alerts about the signer
+	Own    bool      `json:"own,omitzero"` // must be true to acknowledge alerts about the signer's own activity
 	Reason string    `json:"reason"`
 }
 

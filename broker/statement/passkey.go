@@ -18,11 +18,12 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// A passkey signs in a browser, using WebAuthn. We represent it as an OpenSSH ECDSA security key, whose FIDO
-// application string is the host name of the mobile approval server. Its signatures follow OpenSSH's PROTOCOL.u2f.
+// This file handles passkeys, which sign in a browser using WebAuthn. We store a passkey in the format of an OpenSSH
+// ECDSA security key. Its "application" field, normally "ssh:", holds the host name of the mobile approval server.
+// Signatures are encoded as described in OpenSSH's PROTOCOL.u2f.
 //
-// That server chooses what the passkey signs, so a passkey is trusted less than an SSH key. ParseKey refuses it, and it
-// can sign only the messages in passkeyKinds.
+// A passkey is trusted less than an SSH key, because the mobile approval server chooses what it signs. So ParseKey
+// refuses passkeys, and they can sign only the kinds of message in passkeyKinds.
 
 // PasskeyFormat is the algorithm of a passkey's signature.
 const PasskeyFormat = "webauthn-" + ssh.KeyAlgoSKECDSA256
@@ -102,8 +103,9 @@ func (a Assertion) unescapedOrigin() string {
 	return strings.Replace(a.Origin, `https:\/\/`, "https://", 1)
 }
 
-// verifyPasskey makes the same checks as ssh-keygen. It also requires that the passkey verified its user, and was not
-// used in another site's frame. The caller must compare the signer's Origin with the policy.
+// verifyPasskey verifies a passkey's signature as ssh-keygen would, with two more checks. The device must have verified
+// the user, by PIN or biometrics, and the page must not have been embedded in another site. The caller must check that
+// the policy allows the returned Signer.Origin.
 func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, error) {
 	key, err := ParsePasskey(string(textOf(sig.PublicKey)))
 	if err != nil {

@@ -14,9 +14,11 @@ const (
 	MaxProof      = 17 << 17 // bytes of a proof's JSON
 )
 
-// Proof is one signed message as it is sent and stored: the exact signed bytes and their signatures, unverified. (A
-// grant proof, broker.Dossier, holds several.) In JSON both fields are standard base64. A signature is the raw SSHSIG
-// blob, which `ssh-keygen -Y sign` prints between its armour lines.
+// Proof is one signed message as it is sent and stored: the exact signed bytes, and signatures that may not have been
+// verified yet. It is not the same as a "grant proof" (broker.Dossier), which consists of several such messages.
+//
+// In JSON, both fields use standard base64. Each signature is a binary SSHSIG blob, which `ssh-keygen -Y sign` prints
+// in base64 between its BEGIN and END lines.
 type Proof struct {
 	Payload    []byte   `json:"payload"`
 	Signatures [][]byte `json:"signatures"`
@@ -38,7 +40,7 @@ func (s Signer) ByPasskey() bool { return s.Origin != "" }
 // Opened is a well-formed message with valid signatures. Package broker decides whether those keys may sign it.
 type Opened struct {
 	Hash    Hash     // hash of the payload, which identifies the message
-	Body    Body     // by value: Request, never *Request
+	Body    Body     // the decoded message; always a struct such as Request, never a pointer
 	Signers []Signer // in the order of Proof.Signatures, at least one, distinct keys
 }
 
@@ -57,7 +59,8 @@ func ParseProof(data []byte) (Proof, error) {
 	return p, nil
 }
 
-// Hash returns the hash of the payload. Signatures are not part of it, because they are malleable.
+// Hash returns the hash of the payload. It leaves out the signatures, because a valid signature can be altered into
+// another valid one, which would give the same message a different hash.
 func (p Proof) Hash() Hash { return HashOf(p.Payload) }
 
 // Add returns the proof with more signatures over the same payload, without repetitions.

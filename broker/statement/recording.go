@@ -16,14 +16,14 @@ func ParseRecordingID(s string) (RecordingID, error) {
 	return RecordingID(s), nil
 }
 
-// Anchor commits a recording's chunks so far to the audit log. One hash covers all of them, because each chunk contains
-// the hash of the previous one.
+// Anchor is a host's report of a recording's progress. It puts the hash of the newest chunk in the audit log. That one
+// hash is enough to verify all chunks so far, because each chunk contains the hash of the previous one.
 type Anchor struct {
 	ID     RecordingID `json:"id"`
 	Pieces uint64      `json:"pieces"`          // number of chunks encrypted so far; 0 if recording failed
-	Newest Hash        `json:"newest,omitzero"` // hash of the newest chunk's signed header
+	Newest Hash        `json:"newest,omitzero"` // identifies the newest chunk, by the hash of its signed header
 	Last   bool        `json:"last,omitzero"`   // the recording is over
-	Gaps   uint64      `json:"gaps,omitzero"`   // number of gaps in the recording; Report.Why explains them
+	Gaps   uint64      `json:"gaps,omitzero"`   // how many parts of the session were not recorded; Report.Why says why
 }
 
 func (r Report) checkAnchor() error {

@@ -17,22 +17,23 @@ const (
 	ResidueFound ReportWhat = "residue" // privileges that a grant left behind on the host
 	// HostReady lists any reasons why the host cannot enforce grants. It is sent when they change, and once a day.
 	HostReady ReportWhat = "readiness"
-	// HostPrivileges lists privileges that exist without a grant. It is sent when they change, and once a day.
+	// HostPrivileges is the report that lists a host's standing privileges, which work without any grant. It is sent
+	// when they change, and once a day.
 	HostPrivileges   ReportWhat = "standing"
 	HostKeysChanged  ReportWhat = "host-keys" // the new ssh host keys, which replace those of the enrolment
 	CommandRequested ReportWhat = "asked"     // somebody on the host asks to run a command that no grant covers
 
 	HostEntered ReportWhat = "entered" // a break-glass login, or a root login at the console
 	HostLeft    ReportWhat = "left"    // the session that HostEntered reported has ended
-	HostDrilled ReportWhat = "drilled" // custodians tested break-glass; the items say what failed
+	HostDrilled ReportWhat = "drilled" // custodians tested break-glass access; Report.Items lists any failures
 
 	SessionRecorded ReportWhat = "recorded" // the progress of a recording (rules version 6+)
-	ReportsBatched  ReportWhat = "batch"    // a batch of one grant's routine reports (rules version 6+)
-	ReportsSummed   ReportWhat = "summed"   // totals of reports over the daily budget (rules version 6+)
+	ReportsBatched  ReportWhat = "batch"    // several session and sudo reports for one grant, sent as one (rules version 6+)
+	ReportsSummed   ReportWhat = "summed"   // counts that replace reports over the host's daily limit (rules version 6+)
 )
 
-// Special values of Report.Service, for a refusal that affects a whole grant rather than one login. They mean that the
-// host has a problem with the user's personal account, or with the grant's Unix groups.
+// Special values of Report.Service, used when a host refuses a whole grant rather than one login. ServiceAccounts means
+// that the problem is with the user's personal account, and ServiceGroups that it is with the grant's Unix groups.
 const (
 	ServiceAccounts = "accounts"
 	ServiceGroups   = "groups"
@@ -47,7 +48,8 @@ const (
 	Enforcing Mode = "enforcing"
 )
 
-// Report is a host's signed report of one event. Sequence counts 1, 2, 3 … for each host.
+// Report is a signed message in which a host tells the brokers that something happened. Each host numbers its reports
+// 1, 2, 3 … in the Sequence field.
 type Report struct {
 	Head     `json:",embed"`
 	Sequence uint64     `json:"sequence"`
@@ -67,12 +69,12 @@ type Report struct {
 	Command   string `json:"command,omitzero"`   // for CommandRan: the command line, on one line
 	Mode      Mode   `json:"mode,omitzero"`      // for HostReady: whether the host enforces grants
 	Version   string `json:"version,omitzero"`   // for HostReady: the version of pim-hostd
-	// Items have the form "kind: subject: detail", except in break-glass reports (see breakglass.go). The last item may
-	// say how many were omitted.
+	// Items lists what the host found, as lines of the form "kind: subject: detail". If the list was truncated, the
+	// last line may say how many were left out. Break-glass reports use other forms, which breakglass.go defines.
 	Items    []string        `json:"items,omitempty"`
 	HostKeys []Key           `json:"host_keys,omitempty"` // for HostKeysChanged: 1–8 keys, sorted and unique
-	Asked    *CommandRequest `json:"asked,omitzero"`      // for CommandRequested, along with Command and Why
-	Anchor   *Anchor         `json:"anchor,omitzero"`     // for SessionRecorded: the chunk count and hash
+	Asked    *CommandRequest `json:"asked,omitzero"`      // for CommandRequested: the code, role, target account and duration
+	Anchor   *Anchor         `json:"anchor,omitzero"`     // for SessionRecorded: the number of chunks so far, and their hash
 	Batch    []Routine       `json:"batch,omitempty"`     // for ReportsBatched: the batched reports
 	Sum      *Sum            `json:"sum,omitzero"`        // for ReportsSummed: totals of the omitted reports
 

@@ -11,11 +11,11 @@ const (
 	MaxItems    = 100
 	MaxItem     = 300 // bytes
 	maxCount    = 1_000_000
-	maxSoftware = 64 // bytes of a version
+	maxSoftware = 64 // bytes of Report.Version, the agent's version string
 )
 
-// UnknownReports is how many sequence numbers a host skips when it has lost track of its last report, as after a power
-// cut. A gap of this size does not mean that this many reports were lost.
+// UnknownReports is how far a host advances its report sequence number when it does not know which number it used last,
+// such as after a power cut. So a jump of this size does not mean that so many reports were lost.
 const UnknownReports = 10_000
 
 // checkWhat checks that a report has the fields of its kind and no others.

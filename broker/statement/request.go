@@ -18,7 +18,8 @@ type Request struct {
 	At       Time       `json:"at,omitzero"` // scheduled start
 	Expires  Time       `json:"expires"`     // when the request expires if it is still undecided
 	Keys     []Key      `json:"keys"`        // keys that certificates may be issued for: sorted, unique, at most 8
-	// Extends is the ID of a grant of the same role, whose sessions continue under the new grant.
+	// Extends is set if the request extends an earlier grant of the same role, and is that grant's ID. The earlier
+	// grant's sessions continue under the new grant.
 	Extends string `json:"extends,omitzero"`
 	Code    string `json:"code,omitzero"` // a TOTP code or a recovery code; only brokers can check it
 	// Labels selects every host that has all of these labels, including hosts that enrol during the window. It requires

@@ -5,16 +5,18 @@ import (
 	"fmt"
 )
 
-// AskCode is the code with which a user confirms a `pim-ssh sudo` request, made on a host where their key is not
-// available. It encodes 40 random bits as eight characters from codeLetters. It is not a secret: brokers show the
+// AskCode identifies a request that a user made with `pim-ssh sudo` on a host. The user's key is not available there,
+// so they confirm the request on their own computer, by entering this code.
+//
+// The code encodes 40 random bits as eight characters from codeLetters. It need not be secret, because brokers show the
 // request only to the user whose account made it.
 type AskCode string
 
 // AskCodeLife is how many seconds the code of `pim-ssh sudo` is valid.
 const AskCodeLife Seconds = 10 * 60
 
-// CommandRequest is a request, made on a host, to run a command under a role. The report has the account, the command
-// and the reason.
+// CommandRequest holds the details of a user's request, made on a host, to run a command under a role. The user's
+// account, the command and the reason are in the enclosing Report.
 type CommandRequest struct {
 	Code     AskCode  `json:"code"`
 	Role     RoleName `json:"role"` // chosen by the host from its verified policy
@@ -57,7 +59,8 @@ func (c AskCode) Display() string {
 // UnmarshalText validates the code with ParseAskCode.
 func (c *AskCode) UnmarshalText(b []byte) error { return parseInto(c, b, ParseAskCode) }
 
-// checkCommandRequest checks the fields of an "asked" report, and that no other report has them.
+// checkCommandRequest validates a CommandRequested report. For any other kind of report, it checks that r.Asked is not
+// set.
 func (r Report) checkCommandRequest() error {
 	if r.What != CommandRequested {
 		if r.Asked != nil {

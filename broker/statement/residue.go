@@ -6,32 +6,33 @@ import (
 	"slices"
 )
 
-// Residue is the changes that a host found after a grant. Report.LeftBehind returns it.
+// Residue lists the changes that a host found when it scanned itself after a grant, such as a new sudo rule. Use
+// Report.LeftBehind to get it from a report.
 type Residue struct {
 	Findings   []Finding `json:"findings"`
 	More       int       `json:"more,omitzero"`        // findings that did not fit into the report
 	Cleared    string    `json:"cleared,omitzero"`     // if set, why this grant cannot have caused the findings
-	Beside     []string  `json:"beside,omitempty"`     // IDs of other grants that may have caused the findings
+	Beside     []string  `json:"beside,omitempty"`     // IDs of other grants that may have made these changes instead
 	MoreBeside bool      `json:"more_beside,omitzero"` // the list in the Beside field is truncated
 }
 
-// Finding is one change, or something that the host could not check. Newer hosts may use unknown values for Change and
-// Kind, which are ranked as the most severe.
+// Finding is one change that a host found after a grant, or one thing that it could not check. A newer host may send a
+// Change or Kind value that this release does not know. Such a value is treated as the most severe.
 type Finding struct {
 	Change Change `json:"change,omitzero"`
 	Kind   string `json:"kind,omitzero"` // what changed, such as "sudo rules"; see findingKinds
 	Text   string `json:"text"`          // the complete, human-readable finding
 }
 
-// Change says what happened to the subject of a finding.
+// Change says what happened to the file, account or other item that a Finding describes.
 type Change string
 
-// The changes that hosts report.
+// The values of Finding.Change. "Planted" means that the item was added.
 const (
 	ChangePlanted Change = "planted"
 	ChangeChanged Change = "changed"
 	ChangeRemoved Change = "removed"
-	ChangeUnknown Change = "unknown"  // a check failed
+	ChangeUnknown Change = "unknown"  // the host could not check the item
 	ChangeLeftOut Change = "left out" // the scan skipped something
 )
 
@@ -48,9 +49,10 @@ var (
 
 func (f Finding) isUnchecked() bool { return f.Change == ChangeUnknown || f.Change == ChangeLeftOut }
 
-// rank returns a sort key, which is lower for a more severe finding. An unknown kind ranks as the most severe.
-// Otherwise an attacker could hide a finding with a very long file path, which pushes the kind off the end of the
-// truncated line.
+// rank returns a sort key, which is lower for a more severe finding.
+//
+// A finding of unknown kind ranks as the most severe. In a finding's text, the kind follows the file path, and long
+// texts are truncated. An attacker could otherwise hide a finding by using a path so long that the kind is cut off.
 func (f Finding) rank() int {
 	kind := max(0, slices.Index(findingKinds, f.Kind))
 	if f.isUnchecked() {
@@ -59,7 +61,7 @@ func (f Finding) rank() int {
 	return kind*len(changes) + max(0, slices.Index(changes, f.Change))
 }
 
-// WorstFirst returns a copy whose findings are sorted.
+// WorstFirst returns a copy of r with the findings sorted from most to least severe.
 func (r Residue) WorstFirst() Residue {
 	r.Findings = slices.SortedStableFunc(slices.Values(r.Findings), func(a, b Finding) int {
 		return cmp.Compare(a.rank(), b.rank())
@@ -67,7 +69,7 @@ func (r Residue) WorstFirst() Residue {
 	return r
 }
 
-// IsUnknown reports whether the host found nothing, and only says what it could not check.
+// IsUnknown reports whether r lists no actual changes, only things that the host could not check.
 func (r Residue) IsUnknown() bool {
 	return !slices.ContainsFunc(r.Findings, func(f Finding) bool { return !f.isUnchecked() })
 }

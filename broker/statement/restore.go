@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// maxEpoch is far above any real epoch.
+// maxEpoch is a sanity limit for Restore.Epoch, far above any real number of restores.
 const maxEpoch = 1 << 20
 
 // Restore is an operator's statement that the deployment continues from a backup of its audit log. It begins a new
@@ -16,9 +16,11 @@ type Restore struct {
 	Size  uint64 `json:"size"`  // number of events in the restored audit log
 	Root  Hash   `json:"root"`  // root of the Merkle tree of those events
 	Why   string `json:"why"`   // 1–1000 bytes of UTF-8
-	// Despite is the operator's reason for restoring an audit log that lacks or contradicts events that hosts may have
-	// seen. Without it, hosts refuse a log that does not extend the one they know. Older messages have no Backup field
-	// and put that information in this text, so use the methods below to read either field.
+	// Despite is the operator's reason for going ahead although the backup lacks or contradicts events that hosts may
+	// have seen. Without it, hosts refuse an audit log that is not a continuation of the log that they know.
+	//
+	// Older messages have no Backup field, and say in this text where the backup ends. The methods below understand
+	// both forms, so use them instead of reading the fields.
 	Despite string `json:"despite,omitzero"`
 
 	// The fields below require rules version 7.
@@ -38,11 +40,12 @@ func (b BackupEnd) Lacks(epoch, events uint64) bool {
 	return epoch > b.Epoch || (epoch == b.Epoch && events > b.Events)
 }
 
-// HasFields reports whether the restore has a field that requires rules version 7.
+// HasFields reports whether r.Backup or r.Extra is set. Both require rules version 7.
 func (r Restore) HasFields() bool { return r.Backup != BackupEnd{} || r.Extra != "" }
 
-// losses returns what the restore message says about lost events. The result "said" is true if the message states where
-// the backup ends. The result "hasReason" is true if the operator also gave a reason to accept other losses.
+// losses returns what the message says about the events that the restore loses. If it states where the backup ends,
+// losses returns that position and sets said to true. If the operator gave a reason to accept further losses, hasReason
+// is true.
 func (r Restore) losses() (end BackupEnd, said, hasReason bool) {
 	if r.Backup != (BackupEnd{}) {
 		return r.Backup, true, r.Despite != ""
@@ -50,7 +53,8 @@ func (r Restore) losses() (end BackupEnd, said, hasReason bool) {
 	return parseDespite(r.Despite)
 }
 
-// BackupEnd returns where the restore's backup ends, and whether the restore says so.
+// BackupEnd returns the position in the audit log at which the restored backup ends. It returns false if the message
+// does not state that position.
 func (r Restore) BackupEnd() (end BackupEnd, said bool) {
 	end, said, _ = r.losses()
 	return end, said
@@ -62,9 +66,11 @@ func (r Restore) MayLackEvents() bool {
 	return said || hasReason
 }
 
-// Excuses reports whether this restore justifies a mismatch with an older checkpoint, given that checkpoint's epoch and
-// size. The checkpoint must be from before the restore. In addition, either it must be newer than the backup, or the
-// operator must have given an explicit reason.
+// Excuses reports whether this restore explains why the audit log no longer matches a checkpoint with the given epoch
+// and size.
+//
+// A checkpoint from between the backup and the restore is excused, because it covers events that were lost. If the
+// operator gave an explicit reason, every checkpoint from before the restore is excused.
 func (r Restore) Excuses(epoch, size uint64) bool {
 	end, said, hasReason := r.losses()
 	return epoch < r.Epoch && (hasReason || (said && end.Lacks(epoch, size)))

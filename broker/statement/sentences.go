@@ -6,14 +6,17 @@ import (
 	"strings"
 )
 
-// Before rules version 7, reports and restores carried some facts as English sentences, because older programs refuse
-// unknown fields. Only this file writes and parses those sentences. They are in audit logs and on hosts' disks, and
-// every release parses them, so their text must not change. Put new facts in the Extra field instead.
+// This file, and no other, writes and parses the fixed English sentences in Report and Restore messages. Before rules
+// version 7, new information had to be added as such sentences, because older programs refuse unknown JSON fields.
+//
+// Do not change their text: they are stored in audit logs and on hosts' disks, and every release parses them. Put new
+// information in the Extra field instead.
 
-// Markers in the Why text of a GrantEnded report. A host adds WhyAhead if the report overtakes older reports that are
-// still queued. After sending those, the host repeats the report with WhyCaughtUp.
+// These strings in Report.Why mark a GrantEnded report that is sent out of order. A host appends WhyAhead if the report
+// overtakes older reports in its queue. Once it has sent those too, it sends the GrantEnded report again, with
+// WhyCaughtUp as the reason.
 const (
-	WhyAhead    = "; earlier reports follow" // appended to the reason why the grant ended
+	WhyAhead    = "; earlier reports follow"
 	WhyCaughtUp = "no earlier report waits any more"
 )
 
@@ -27,7 +30,8 @@ func parseOrder(why string) Order {
 	return ""
 }
 
-// withOrder adds the marker for an out-of-order GrantEnded report to its reason text.
+// withOrder returns the Report.Why text for a GrantEnded report that is sent out of order. Depending on order, it
+// appends WhyAhead to the text or replaces the text with WhyCaughtUp.
 func withOrder(why string, order Order) string {
 	switch {
 	case parseOrder(why) == order:
@@ -38,15 +42,16 @@ func withOrder(why string, order Order) string {
 	return strings.ToValidUTF8(why[:min(len(why), MaxReason-len(WhyAhead))], "") + WhyAhead
 }
 
-// The sentence that is appended to Restore.Despite to say where the backup ends. It goes in that field because hosts
-// and auditors on releases 0.1.0 and 0.2.0 accept a shorter audit log only if the field is not empty.
+// The format of the sentence that says where a backup ends. The sentence is appended to Restore.Despite, so that this
+// field is not empty. Otherwise hosts and auditors on releases 0.1.0 and 0.2.0 would refuse the restored audit log if
+// it is shorter than the one they know.
 const (
 	backupEndStart  = "the backup ends after "
 	backupEndFormat = backupEndStart + "%d events, in epoch %d; later events are lost"
 )
 
-// Despite returns the value of Restore.Despite as written before rules version 7: the operator's reason, if any,
-// followed by where the backup ends.
+// Despite builds the text for Restore.Despite in the format used before rules version 7. The text is the operator's
+// reason, if any, followed by a sentence that says where the backup ends.
 func (b BackupEnd) Despite(reason string) string {
 	sentence := fmt.Sprintf(backupEndFormat, b.Events, b.Epoch)
 	switch both := reason + "; " + sentence; {
@@ -85,7 +90,8 @@ func parseSkew(items []string) (skew Seconds, found bool) {
 	return skew, found
 }
 
-// Text of the items in a ResidueFound report that are not findings.
+// A ResidueFound report lists its findings as lines of text in Report.Items. These strings form the additional lines,
+// which encode the other fields of Residue.
 const (
 	clearedMark = "not by this grant: "
 	besideMark  = "beside: "
@@ -111,7 +117,8 @@ func (r Residue) Items() (items []string) {
 	return items
 }
 
-// BesideText lists the other grants that may have caused the changes. It is empty if there are none.
+// BesideText returns the comma-separated IDs of the other grants that may have made the changes, or "" if there are
+// none.
 func (r Residue) BesideText() string {
 	if r.MoreBeside {
 		return strings.Join(append(slices.Clone(r.Beside), besideMore), ", ")
@@ -119,7 +126,7 @@ func (r Residue) BesideText() string {
 	return strings.Join(r.Beside, ", ")
 }
 
-// Summary returns the first findings on one line.
+// Summary formats up to five findings on one line, and says how many more there are.
 func (r Residue) Summary() string {
 	shown := min(len(r.Findings), 5)
 	line := strings.Join(Residue{Findings: r.Findings[:shown]}.Items(), "; ")

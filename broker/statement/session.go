@@ -24,8 +24,8 @@ func (s Session) check() error {
 
 func (s Session) clone() Body { return s }
 
-// Read authenticates one HTTP request for at most 60 s: a GET, or a PUT to a mailbox. It covers the method, the path
-// with query, and the body.
+// Read is a signed message that authenticates one HTTP request, and is valid for at most 60 s. The signature covers the
+// method, path, query and body. The request is a GET, or a PUT that stores an invitation for a new host or user.
 type Read struct {
 	Head         `json:",embed"`
 	Method       string `json:"method"`
@@ -39,7 +39,8 @@ func (r Read) check() error {
 	if err := r.Head.check(KindRead, byEither); err != nil {
 		return err
 	}
-	if r.Method != "GET" && r.Method != "PUT" { // PUT only creates a mailbox, which gives no access
+	// PUT is safe to allow, because it only creates the mailbox for an invitation, which gives no access.
+	if r.Method != "GET" && r.Method != "PUT" {
 		return fmt.Errorf("method %.20q: expected GET or PUT", r.Method)
 	}
 	if !strings.HasPrefix(r.PathAndQuery, "/") || len(r.PathAndQuery) > maxPath || !only(r.PathAndQuery, printable) {

@@ -26,8 +26,8 @@ func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 	return p, nil
 }
 
-// SignPayload signs the bytes unchanged under the kind's namespace. It is Sign for policies, whose fields are checked
-// in package policy. It verifies the new signatures but does not read the payload.
+// SignPayload signs raw bytes as a message of the given kind, and verifies the new signatures. Unlike Sign, it does not
+// validate the payload. It is used for policies, which package policy validates.
 func SignPayload(kind Kind, payload []byte, signers ...ssh.Signer) (Proof, error) {
 	p, err := signAll(kind, payload, signers...)
 	if err == nil {

@@ -24,8 +24,8 @@ func ParseIssuerName(s string) (IssuerName, error) {
 // UnmarshalText validates the name with ParseIssuerName.
 func (n *IssuerName) UnmarshalText(b []byte) error { return parseInto(n, b, ParseIssuerName) }
 
-// SignIn is what the manual calls an SSO token: with it, an identity provider vouches for the key that signs a message.
-// This package checks only its syntax, and broker.Identify verifies it.
+// SignIn is an SSO token that is attached to a signed message. In the token, an identity provider confirms whose key
+// signs the message. This package checks only the token's syntax, and broker.Identify verifies it.
 type SignIn struct {
 	Issuer IssuerName `json:"issuer"`
 	Token  string     `json:"token"` // a compact JWT that is bound to the signing key; see Commitment
@@ -35,14 +35,16 @@ type SignIn struct {
 // IsZero reports whether there is no SSO token.
 func (s SignIn) IsZero() bool { return s == SignIn{} }
 
-// Commitment returns the value that binds a token to one key in one deployment. A user's token must have it as its
-// nonce, and a workload identity's as its audience. The salt keeps the identity provider from learning the key.
+// Commitment returns a hash that ties an SSO token to one signing key in one deployment. The hash must be in the
+// token's nonce claim for a user, or in its audience claim for a workload identity. The salt keeps the identity
+// provider from learning which key is meant.
 func Commitment(deployment Hash, key Key, salt string) string {
 	sum := HashOf(fmt.Appendf(nil, "pim-ssh sign-in 1\n%s\n%s\n%s\n", deployment, key, salt))
 	return "pim-ssh." + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// kindsWithSignIn are the messages that may carry an SSO token. All others need a listed key.
+// kindsWithSignIn are the kinds of message that may carry an SSO token. A user must sign all other kinds with a key
+// that the policy lists.
 var kindsWithSignIn = []Kind{KindRequest, KindDecision, KindCertificate, KindEnd, KindSession, KindReview,
 	KindAcknowledgement, KindHostToken}
 
@@ -52,7 +54,8 @@ func (k Kind) TakesSignIn() bool { return slices.Contains(kindsWithSignIn, k) }
 func (h Head) checkSignIn() error {
 	s := h.SignIn
 	switch {
-	// A Read message needs no SSO token of its own, because the Session message that is sent with it has one.
+	// A user whom the policy does not list must include an SSO token. A Read message is exempt, because it is sent
+	// together with a Session message that holds the token.
 	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead:
 		return fmt.Errorf("user %s: a name with @ requires an SSO token, because the policy cannot list such a user", h.Person)
 	case s.IsZero():

@@ -13,8 +13,9 @@ const (
 	maxSSOName   = 100
 )
 
-// DirectoryPerson returns the full name of an SSO user whom the policy does not list, such as zoe@corp. Unlike the
-// subject, the name is not permanent: the identity provider may later give it to another user.
+// DirectoryPerson joins a name and an identity provider into a user name such as zoe@corp. That form is used for SSO
+// users whom the policy does not list. Unlike the token's subject claim, the name is not a permanent ID: the provider
+// may later give it to another user.
 func DirectoryPerson(name string, issuer IssuerName) (Person, error) {
 	if !matches(name, ssoNameFirst+"%", ssoNameRest+"%~", maxSSOName) {
 		return "", fmt.Errorf("name %.40q: expected at most 100 characters from a-z 0-9 . _ - + ' @ %% ~", name)
@@ -22,9 +23,11 @@ func DirectoryPerson(name string, issuer IssuerName) (Person, error) {
 	return Person(name + "@" + string(issuer)), nil
 }
 
-// EscapeName turns any display name into one that DirectoryPerson accepts. ASCII letters become lower case, and other
-// bytes are escaped as in a URL, so that no letter can pass for another. A name that is empty or too long ends with ~
-// and a hash of the user's subject.
+// EscapeName turns any display name into one that DirectoryPerson accepts. It converts ASCII letters to lower case and
+// percent-encodes all disallowed bytes, so that a look-alike letter cannot imitate another user's name.
+//
+// An empty name becomes "user", and an overlong one is truncated. In both cases, ~ and a hash of subject, the user's
+// permanent ID, are appended.
 func EscapeName(name, subject string) string {
 	var escaped []byte
 	allowed := ssoNameFirst
@@ -46,7 +49,8 @@ func EscapeName(name, subject string) string {
 	return fmt.Sprintf("%.83s~%x", escaped, sum[:8])
 }
 
-// LowerASCII converts only ASCII letters to lower case. Unicode case mapping would turn the Kelvin sign into a k.
+// LowerASCII converts only ASCII letters to lower case. strings.ToLower would also turn the Kelvin sign (U+212A) into
+// an ASCII k, and so make two different names equal.
 func LowerASCII(s string) string {
 	return strings.Map(func(r rune) rune {
 		if 'A' <= r && r <= 'Z' {
@@ -56,7 +60,8 @@ func LowerASCII(s string) string {
 	}, s)
 }
 
-// IsEscaped reports whether EscapeName had to change more than the case. Releases before 0.4.0 refuse such a name.
+// IsEscaped reports whether the name contains a % escape or a ~ suffix that EscapeName added. Releases before 0.4.0
+// refuse such a name.
 func (p Person) IsEscaped() bool { return strings.ContainsAny(string(p), "%~") }
 
 // FromDirectory reports whether this is an SSO user whom the policy does not list.

@@ -42,8 +42,9 @@ type PolicyRef struct {
 	Hash     Hash   `json:"hash"`     // hash of that revision's payload
 }
 
-// Head is the header of every signed message except a policy. Exactly one of Person and Host is set. A user signs with
-// a key that the policy lists for them or that SignIn commits to, and a host signs with its identity key.
+// Head is the header of every signed message except a policy. Either Person or Host names the signer, never both. A
+// host signs with its identity key. A user signs with a key that the policy lists for them, or with the key that their
+// SSO token was issued for.
 type Head struct {
 	V          int       `json:"v"`
 	Kind       Kind      `json:"kind"`

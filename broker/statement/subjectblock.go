@@ -8,11 +8,12 @@ import (
 // MaxSubject is the maximum length of an SSO subject, in bytes.
 const MaxSubject = 256
 
-// SubjectBlock tells brokers to refuse the tokens of one SSO subject or workload identity. If Lift is set, it unblocks
-// them. Hosts never see this message, and only learn that the affected grants have ended.
+// SubjectBlock tells brokers to refuse all tokens of one SSO user or workload identity. If Lift is set, it removes that
+// block instead. Hosts never see this message, and only learn that the affected grants have ended.
 type SubjectBlock struct {
 	Head `json:",embed"`
-	// Of is the workload identity to block. If Subject is set, this field is only a display name.
+	// Of names the workload identity or SSO user to block. For an SSO user, the name is only for display, because the
+	// Issuer and Subject fields identify the user.
 	Of      Person     `json:"of"`
 	Issuer  IssuerName `json:"issuer,omitzero"` // required if Subject is set
 	Subject string     `json:"subject,omitzero"`

@@ -14,8 +14,8 @@ const (
 	maxSummed         = 1_000_000_000
 )
 
-// Sum summarises one grant's reports that brokers refused because the host had used up its daily budget. The enclosing
-// Report.At is the time of the last summarised report.
+// Sum counts the activity under one grant. A host sends it instead of individual reports that the brokers refused
+// because the host had reached its daily limit. In the enclosing Report, At is the time of the last activity counted.
 type Sum struct {
 	Reports  int       `json:"reports"`            // total of all kinds, including session starts and ends
 	Logins   int       `json:"logins,omitzero"`    // how many of the reports are logins

@@ -38,8 +38,9 @@ func BatchTokens(tokens []HostToken) (root Hash, err error) {
 	return nodeHash(left, right), nil
 }
 
-// SignedBytes returns the bytes that a message's signatures cover, and the kind that determines their namespace. These
-// are the message's own payload and kind, except for a token in a batch, where the Merkle root is signed.
+// SignedBytes returns the bytes that a message's signatures cover, and the kind whose signature namespace they use.
+// Normally these are simply the message's payload and kind. For a host token that was signed as part of a batch, they
+// are the batch's Merkle root and tokenBatch.
 func SignedBytes(b Body, payload []byte) (Kind, []byte, error) {
 	token, _ := b.(HostToken)
 	if len(token.Batch) == 0 {
@@ -52,16 +53,18 @@ func SignedBytes(b Body, payload []byte) (Kind, []byte, error) {
 	return tokenBatch, hash[:], err
 }
 
-// leafHash hashes the token without its Merkle path. Re-encoding reproduces the received bytes, because decodeAs
-// accepts only the canonical encoding.
+// leafHash returns the token's leaf in the Merkle tree: the hash of the token without its Batch field. It is safe to
+// encode the token again for this. Only canonical JSON is accepted when decoding, so the other fields come out exactly
+// as they were received.
 func (t HostToken) leafHash() (Hash, error) {
 	t.Batch = nil
 	payload, err := Encode(t)
 	return HashOf(payload), err
 }
 
-// nodeHash hashes two children in sorted order, so that a path need not say left or right. No payload begins with the
-// byte 1, so an inner node cannot be mistaken for a leaf.
+// nodeHash returns the hash of an inner node of the Merkle tree. The two children are sorted first, so a Merkle path
+// need not say which side each sibling is on. The hashed data starts with the byte 1, which no token's JSON does, so an
+// inner node cannot be mistaken for a leaf.
 func nodeHash(a, b Hash) Hash {
 	if bytes.Compare(a[:], b[:]) > 0 {
 		a, b = b, a

@@ -6,8 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// verifiedProofs caches the results of Open and OpenAs, because brokers verify a request again with each decision on
-// it. A hit requires the same payload and the same signatures, so the cache never changes a result.
+// verifiedProofs caches the results of Open and OpenAs. It saves work because brokers verify a request again for each
+// approval or denial. A cache hit requires the same payload and the same signatures, so the cache never changes a
+// result.
 type verifiedProofs struct {
 	mu sync.Mutex // guards the fields below
 	// Two generations of the cache, keyed by payload hash. When the newer map is full, it replaces the older one.
@@ -16,8 +17,8 @@ type verifiedProofs struct {
 	size         int               // the capacity requested by GrowCache
 }
 
-// rememberedBatch is the body of a large batch of reports. A broker needs it several times in quick succession, and
-// then never again.
+// rememberedBatch is a cache entry for a large, decoded batch of host reports. It is kept only briefly, because a
+// broker needs a batch several times in quick succession, and then never again.
 type rememberedBatch struct {
 	hash Hash
 	body Body
@@ -80,7 +81,7 @@ func (v *verifiedProofs) get(p Proof) (Opened, bool) {
 }
 
 func (v *verifiedProofs) put(o Opened, p Proof) {
-	if o.Body.Header().Kind == KindRead { // a Read message is used only once
+	if o.Body.Header().Kind == KindRead { // do not cache a signed API read, which is used only once
 		return
 	}
 

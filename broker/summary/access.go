@@ -35,7 +35,7 @@ type Access struct {
 	Accounts   []statement.Account  `json:"accounts"` // accounts that may be logged in to
 	SudoAs     []statement.Account  `json:"sudo_as"`  // accounts as which sudo may run commands
 	From       statement.Time       `json:"from"`
-	Until      statement.Time       `json:"until,omitzero"` // the granted end; zero for a break-glass session
+	Until      statement.Time       `json:"until,omitzero"` // when the grant is due to expire; zero for a break-glass session
 	Reason     string               `json:"reason"`
 	Ticket     string               `json:"ticket"`
 	Approvers  []statement.Person   `json:"approvers"`
@@ -54,10 +54,11 @@ type Access struct {
 	Recordings int       `json:"recordings"`            // recordings with at least one chunk
 	Incomplete int       `json:"incomplete_recordings"` // recordings that are missing, cut off or have gaps
 	Commands   []Command `json:"commands"`
-	// Residue has one line for each report of changes left behind on a host. It omits changes that, according to the
-	// host, this grant cannot have caused.
+	// Residue summarises the changes that hosts found after the grant, such as a new sudo rule, with one line per
+	// report. A report is left out if its host says that this grant cannot have made the changes.
 	Residue []string `json:"residue"`
-	// Unchecked counts the scans for changes left behind that found nothing, but were incomplete.
+	// Unchecked counts the inconclusive scans after the grant: the host found no changes, but could not check
+	// everything.
 	Unchecked int `json:"residue_unchecked"`
 
 	// SummedReports and SummedRuns count the activity that hosts reported only as totals, after using up their daily
@@ -67,12 +68,12 @@ type Access struct {
 
 	Events []uint64 `json:"events"` // indexes of the audit log events that this was built from
 
-	requested uint64         // the revision that the request names
+	requested uint64         // the policy revision under which the request was signed
 	firstUsed statement.Time // first session or command, by the host's clock; zero if there was none
 	lastUsed  statement.Time // last activity, by the host's clock; may be after a revocation
 	lastStart statement.Time // last start of a session or command, by the host's clock
 	recorded  recorded
-	entered   statement.Hash // hash of the report that started a break-glass session
+	entered   statement.Hash // for a break-glass session: the hash of the host's HostEntered report
 
 	refused map[statement.HostName]statement.Time // when each agent last refused sudo; see addRefusal
 }
@@ -110,9 +111,10 @@ func (a *Access) CommandLines() []string {
 	return lines
 }
 
-// Ran returns the first few commands on one line. Multiple commands are numbered "(1)", "(2)" and so on, because a
-// separator would look like shell syntax. The numbers are unambiguous, since text.CommandLine quotes any word with a
-// parenthesis.
+// Ran formats the first few commands on one line, as in "(1) ls (2) id". A single command gets no number.
+//
+// Numbers are used because a separator such as ";" would look like part of a command. An argument cannot imitate a
+// number, since text.CommandLine quotes any word with a parenthesis.
 func (a *Access) Ran() string {
 	lines := a.CommandLines()
 	if len(lines) > 1 {
@@ -134,11 +136,14 @@ func (a *Access) Done() string {
 
 	add(a.Logins, "login", "logins")
 	add(a.SudoRuns, "sudo run", "sudo runs")
-	if a.SummedReports > 0 { // Say "possibly more", because a host sends its final totals minutes later, so the counts may still grow.
+	// A host over its daily report limit sends only totals, and the final ones arrive minutes later. Say "possibly
+	// more", because the counts may still grow.
+	if a.SummedReports > 0 {
 		parts = append(parts, "possibly more: "+count(a.SummedReports, "report", "reports")+" with "+
 			count(a.SummedRuns, "sudo run", "sudo runs")+" were only counted, not itemised")
 	}
-	if a.State == string(broker.PhaseRevoked) && a.lastStart > a.EndedAt { // an offline host learns of a revocation late
+	// A grant can be used after its revocation if the host was offline and had not heard of it yet.
+	if a.State == string(broker.PhaseRevoked) && a.lastStart > a.EndedAt {
 		parts = append(parts, "still used "+a.lastStart.Std().Sub(a.EndedAt.Std()).String()+" after the revocation (by the host's clock)")
 	}
 	add(a.Refusals, "refusal", "refusals")
@@ -146,7 +151,9 @@ func (a *Access) Done() string {
 	add(a.Incomplete, "session not fully recorded", "sessions not fully recorded")
 	add(len(a.Residue), "report of changes left behind", "reports of changes left behind")
 	add(a.Unchecked, "incomplete check for changes left behind", "incomplete checks for changes left behind")
-	if a.Extends != "" { // Point to the earlier grant, because hosts report a continued session under the grant in which it began.
+	// Mention the grant that this one extends. Hosts keep reporting a session under the grant in which it began, so
+	// such sessions are not counted here.
+	if a.Extends != "" {
 		parts = append(parts, "extends "+string(a.Extends)+" (sessions that continued from that grant are counted there)")
 	}
 	return cmp.Or(strings.Join(parts, ", "), "nothing reported")
@@ -190,7 +197,8 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	id := cmp.Or(string(row.Request), row.Entry)
 	begins := row.BeginsThread()
 	entered := statement.Hash{}
-	if reported, is := ev.(*event.HostReported); is && begins { // a duplicate report must not start a second session
+	// This report starts a break-glass session, unless we have already seen the very same report.
+	if reported, is := ev.(*event.HostReported); is && begins {
 		entered = reported.Proof.Hash()
 		begins = s.byID[id] == nil || s.byID[id].entered != entered
 	}
@@ -200,7 +208,9 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, entered: entered, requested: row.requested}
 		s.all = append(s.all, s.byID[id])
 	} else if begins {
-		delete(s.byID, id) // a reinstalled host reuses break-glass session IDs
+		// The new access does not match the query. Forget any earlier one with the same ID, so that it is not credited
+		// with the new one's events. IDs can repeat, because a reinstalled host reuses break-glass session IDs.
+		delete(s.byID, id)
 	}
 
 	a := s.byID[id]
@@ -334,8 +344,8 @@ func (a *Access) addRefusal(host statement.HostName, r statement.Report) {
 	}
 }
 
-// Answer returns the grants and break-glass sessions that match the question, sorted by start time. f must have read
-// the same events.
+// Answer returns the grants and break-glass sessions that match the query, sorted by start time. The Follower must have
+// read the same events that were passed to s.Add.
 func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 	var found []*Access
 	for _, a := range s.all {
@@ -358,8 +368,9 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 	return found
 }
 
-// EndedEarly returns the grants that would match the query had they not been revoked or returned before its period. A
-// host that has not learnt of the early end may accept such a grant until it expires.
+// EndedEarly returns the grants that were revoked or returned before the query's period, but would otherwise have
+// matched. They may still have been usable in that period, because a host that has not heard of the early end accepts a
+// grant until it expires.
 func (s *Accesses) EndedEarly(f *Follower) (found []*Access) {
 	for _, a := range s.all {
 		if a.Kind == ByGrant && !s.q.Overlaps(a.span()) && s.q.Overlaps(a.From, a.Until-1) && s.isOnHost(f, a) {
@@ -383,7 +394,8 @@ func (s *Accesses) isOnHost(f *Follower, a *Access) bool {
 	}
 
 	first, last := a.span()
-	if a.EndedAt < a.Until { // a grant that ended early was still valid for part of the second in which it ended
+	// If the grant ended early, include the second in which it ended, because it was valid for part of that second.
+	if a.EndedAt < a.Until {
 		last = max(last, a.EndedAt)
 	}
 	if s.q.Until != 0 {

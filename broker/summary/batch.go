@@ -44,7 +44,8 @@ func (e Event) Count() int {
 // Place returns the row's 1-based position in its batch, or 0 if it is not part of a batch.
 func (e Event) Place() int { return e.place }
 
-// Span returns the times of the earliest and latest reports in a batch. For any other row, both are e.When().
+// Span returns the times of the earliest and latest reports, if e is a batch of host reports. Otherwise it returns
+// e.When() twice.
 func (e Event) Span() (first, last statement.Time) {
 	if !e.isBatch() {
 		return e.When(), e.When()

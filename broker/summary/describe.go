@@ -10,8 +10,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// describe says what happened, in words that follow the actor's name. It also sets the fields of the row that depend on
-// the kind of event, such as the reason that a user wrote. Hosts' reports are left to describeReport.
+// describe returns a phrase for what happened, to be shown after the actor's name, such as "withdraws the request". It
+// also fills in the fields of row that depend on the kind of event, such as the user's reason. For a host's report, use
+// describeReport instead.
 func describe(ev event.Event, row *Event) (what string) {
 	switch e := ev.(type) {
 	case *event.RequestFiled:
@@ -198,7 +199,7 @@ func providerKeysText(set policy.KeySet) string {
 	return fmt.Sprintf("the identity provider's keys at %s are now: %s", set.From.URL, Some(ids, ", "))
 }
 
-// SubjectText names what a statement.SubjectBlock is about.
+// SubjectText describes, for display, the SSO user or workload identity that a statement.SubjectBlock blocks.
 func SubjectText(of statement.Person, issuer statement.IssuerName, subject string) string {
 	if subject == "" {
 		return "workload identity " + string(of)
@@ -355,7 +356,7 @@ func KeysText(keys []statement.Key) string {
 	return "the SSH host keys " + strings.Join(all, ", ")
 }
 
-// ownNote returns the suffix for a review or acknowledgement that a user gave for their own activity.
+// ownNote returns the text to append if a user reviewed or acknowledged their own activity, and otherwise "".
 func ownNote(isOwn bool) string {
 	if isOwn {
 		return " (their own)"

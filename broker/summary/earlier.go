@@ -10,22 +10,25 @@ import (
 // EarlierPeriod is how far back a user's earlier grants and requests are shown.
 const EarlierPeriod = 90 * statement.Day
 
-// Earlier lists a requester's latest grants for the same role, for an approver to see.
+// Earlier is the history that an approver sees next to a request: the requester's most recent grants for the same role.
 type Earlier struct {
-	Grants     []EarlierGrant                         `json:"grants"` // the newest first
-	More       bool                                   `json:"more"`   // the period may contain more grants
+	Grants []EarlierGrant `json:"grants"` // the newest first
+	// More is true if grants within EarlierPeriod may be missing from the list.
+	More       bool                                   `json:"more"`
 	Enrolments map[statement.HostName]statement.Proof `json:"enrolments"`
 }
 
-// EarlierGrant is the brokers' unverified summary of a grant, with the signed messages that prove part of it.
+// EarlierGrant describes one of a requester's past grants. The Outline is the brokers' unverified summary. The other
+// fields hold signed messages, with which a client can verify parts of that summary.
 type EarlierGrant struct {
 	Outline `json:",embed"`
 	Dossier broker.Dossier `json:"dossier"`
-	// Reports are the hosts' latest signed reports of sudo commands, refusals and changes left behind.
+	// Reports are the latest signed reports from hosts about this grant: sudo commands, refusals, and changes found
+	// after the grant.
 	Reports []statement.Proof `json:"reports"`
 
-	// notable[i] has the kind of each item in Reports[i] that approvers are shown (see NotableText). A batch can have
-	// several such items.
+	// notable runs parallel to Reports. For each report, it lists the kinds of the items that approvers are shown (see
+	// NotableText). A batch can have several such items, for example one CommandRan for each sudo command.
 	notable [][]statement.ReportWhat
 }
 
@@ -57,11 +60,12 @@ type Outline struct {
 // changes left behind.
 const EarlierOfKind = 5
 
-// Keep adds a report to g.Reports if it contains a sudo command, a refusal or changes left behind. Approvers see only
-// the latest EarlierOfKind items of each kind, so Keep also removes older reports that are no longer needed.
+// Keep adds a report to g.Reports if approvers should see it: a sudo command, a refusal, or changes found after the
+// grant. Approvers see only the newest few of each kind (EarlierOfKind), so Keep also removes older reports that would
+// no longer be shown.
 func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
-	// Collect the kind of each item to show. The code below compares only kinds[0], because all are equal: the only
-	// such items that a batch can hold are sudo commands.
+	// List the kind of each item in the report that approvers should see. Only a batch can have several, and those are
+	// all sudo commands. So kinds[0] can stand for the whole report below.
 	var kinds []statement.ReportWhat
 	for _, r := range report.Each() {
 		if NotableText(r) != "" {
@@ -102,8 +106,8 @@ func NotableText(r statement.Report) string {
 	return ""
 }
 
-// SumUp copies the grant's details and activity counts from a into g.Outline. If the grant was returned or revoked, it
-// also records that in g.Dossier.Ended.
+// SumUp fills in g.Outline with the details and activity counts of the given Access. If the grant was returned or
+// revoked, it also sets g.Dossier.Ended.
 func (g *EarlierGrant) SumUp(a *Access) {
 	g.Outline = Outline{ID: broker.GrantID(a.ID), Where: a.Where(), From: a.From, Until: a.Until, Reason: a.Reason,
 		Ticket: a.Ticket, Approvers: a.Approvers, State: broker.Phase(a.State), EndedAt: a.EndedAt, EndedBy: a.EndedBy,

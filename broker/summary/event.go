@@ -48,9 +48,9 @@ type Event struct {
 	Account    statement.Account  `json:"account,omitzero"` // host reports only
 	Command    string             `json:"command,omitzero"` // host reports only
 	Passkey    string             `json:"passkey,omitzero"` // fingerprint of Actor's passkey, if one signed
-	Drill      bool               `json:"-"`                // the alert is about an announced drill
+	Drill      bool               `json:"-"`                // true for an alert raised by an announced test of break-glass access
 
-	requested uint64 // the revision that the request names
+	requested uint64 // the policy revision under which the request was signed
 	asker     *policy.SignIn
 	report    *statement.Report // nil unless a host reported
 	missed    uint64            // how many of the host's reports before this one never arrived
@@ -147,7 +147,8 @@ func (e Event) When() statement.Time { return cmp.Or(e.Happened, e.At) }
 
 // Thread returns the ID of the request or break-glass session that the event names, or "".
 func (e Event) Thread() string {
-	// Take the ID from the report itself, because WithoutGrant may have cleared e.Request.
+	// For a host's report, derive the request ID from the grant that it names. e.Request may be empty, because
+	// WithoutGrant clears it if that grant does not cover the host.
 	if e.report != nil && e.report.Grant != "" {
 		return string(broker.GrantID(e.report.Grant).Stem().Request())
 	}
@@ -162,8 +163,8 @@ func (e Event) BeginsThread() bool {
 // Scope returns the hosts of the row, or its labels.
 func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
 
-// WithRequest copies the user, role, hosts and requester's SSO claims from the first row of the request or break-glass
-// session.
+// WithRequest returns e with its missing user, role, hosts and requester's SSO claims filled in. They come from filed,
+// the row that began the same request or break-glass session.
 func (e Event) WithRequest(filed Event) Event {
 	e.Person = cmp.Or(e.Person, filed.Person)
 	e.Role = cmp.Or(e.Role, filed.Role)
@@ -179,8 +180,8 @@ func (e Event) WithRequest(filed Event) Event {
 	return e
 }
 
-// WithoutGrant is for a host report that names a grant which does not cover that host. It returns a row that says so,
-// and that is no longer linked to the grant's request.
+// WithoutGrant detaches a host's report from the grant that it names. Call it if that grant does not cover the host.
+// The returned row mentions the mismatch in its text, and has no request ID.
 func (e Event) WithoutGrant() Event {
 	e.What = "is not covered by " + string(e.Request.Stem().Grant()) + ", but reported: " + e.What
 	e.Request = ""
@@ -229,15 +230,16 @@ func (e Event) ByPasskey() string {
 	switch {
 	case e.Passkey == "":
 		return ""
-	// Here e.What ends with the reason for the refusal. Parentheses keep the suffix from reading as part of that
-	// reason.
+	// For a refused message, e.What ends with the reason for the refusal. Use parentheses, so that "by passkey" does
+	// not read as part of that reason.
 	case e.Kind == "StatementRefused":
 		return " (signed by passkey)"
 	}
 	return " by passkey"
 }
 
-// Body decodes the statement of an event. Brokers have verified it, so there is no error to return.
+// Body decodes a signed message from the audit log. It returns no error, because the brokers validated the message
+// before logging it.
 func Body[B statement.Body](proof statement.Proof) (body B) {
 	if known, is := statement.Remembered(proof).(B); is {
 		return known

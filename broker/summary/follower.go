@@ -10,10 +10,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Follower reads events in order, and completes each row with details from earlier events, such as the user.
+// Follower reads audit log events in order and turns them into summary rows. It adds details that only earlier events
+// have, such as the user who holds the grant that a host reports on.
 //
-// It may be given a subset of the audit log, which must include each row's request and grant. A host report also needs
-// the host's enrolment, and the policies in force since the request.
+// It does not need the whole audit log. To complete a row, it must have read the events of the row's request and grant.
+// For a host's report, it must also have read the host's enrolment, and all policies in force since the request.
 type Follower struct {
 	chain   policy.Chain
 	doc     *policy.Document // the most recently adopted policy; nil before the first
@@ -27,7 +28,7 @@ type Follower struct {
 // thread holds the details of a request or break-glass session that its later events need.
 type thread struct {
 	first Event
-	scope GrantScope // covers no host until the request is granted
+	scope GrantScope // the hosts that the grant covers; none until the request is granted
 }
 
 // NewFollower returns a Follower that has read no events yet. It looks up policy revisions in the given chain.
@@ -90,7 +91,8 @@ func (f *Follower) followHosts(ev event.Event) {
 		known := false
 		f.doc, known = f.chain.At(e.Revision)
 		if !known {
-			f.doc, _ = policy.Parse(e.Proof.Payload) // errors are ignored here, because `pim-ssh audit verify` reports them
+			// An invalid policy is ignored here. Reporting it is the job of `pim-ssh audit verify`.
+			f.doc, _ = policy.Parse(e.Proof.Payload)
 		}
 		for name, m := range f.hosts {
 			m.Former = m.FormerAfter(name, before, f.doc, e.Index)
@@ -126,8 +128,8 @@ func (f *Follower) RevisionAt(at statement.Time) (newest uint64) {
 	return newest
 }
 
-// Selector returns a function that reports whether a label-based grant covered the named host at any time in [first,
-// last].
+// Selector is for a grant that selects its hosts by label. The returned function reports whether the grant covered a
+// given host at any time from first to last, inclusive.
 func (f *Follower) Selector(a *Access, first, last statement.Time) func(statement.HostName) bool {
 	g := broker.Grant{Role: a.Role, Labels: a.Labels}
 	revisions := hostverify.Revisions{Requested: a.requested, Last: f.RevisionAt(last)}

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// OCSF is an event of the Open Cybersecurity Schema Framework 1.3.0, with its host profile. Its JSON is a released
-// format.
+// OCSF is an event in the format of the Open Cybersecurity Schema Framework 1.3.0, using that schema's "host" profile.
+// Its JSON must stay backward compatible.
 type OCSF struct {
 	ActivityID   int                  `json:"activity_id"`
 	ActivityName broker.EventKind     `json:"activity_name,omitzero"`
@@ -84,7 +84,7 @@ type (
 
 // Constants defined by the OCSF schema.
 const (
-	ocsfSuccess = 1 // for a finding, this status means "new"
+	ocsfSuccess = 1 // a status ID; in OCSF's finding events, the same value means "new"
 	ocsfFailure = 2
 	ocsfServer  = 1
 	ocsfMaxText = 65535
@@ -92,7 +92,8 @@ const (
 
 var ocsfSeverities = map[policy.Severity]int{policy.Info: 1, policy.Warning: 3, policy.Critical: 5}
 
-// AsOCSF returns the row as an OCSF event. The whole row is in "unmapped".
+// AsOCSF converts e to an OCSF event. It also includes all of e in the Unmapped field, which OCSF provides for vendor
+// data.
 func (e Event) AsOCSF() OCSF {
 	kind := e.ocsfType()
 	o := OCSF{TypeUID: int(kind), ClassUID: kind.class(), CategoryUID: kind.class() / 1000, ActivityID: int(kind % 100),
@@ -150,7 +151,8 @@ func (e Event) ocsfUser() ocsfUser {
 // ocsfActor returns the user who acted, or else the program.
 func (e Event) ocsfActor() ocsfActor {
 	switch kind := e.ocsfType(); {
-	case kind == launch && e.Person != "": // omit the account, which is sudo's target and not the actor
+	// For a sudo command, name only the user. e.Account is the account that the command ran as, not the user's own.
+	case kind == launch && e.Person != "":
 		return ocsfActor{User: ocsfUser{Name: string(e.Person)}}
 	case kind.class() == authentication:
 		return ocsfActor{User: e.ocsfUser()}

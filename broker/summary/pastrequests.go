@@ -6,19 +6,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PastRequests is a user's own requests, as the audit log has them. Brokers keep an ended request in their state for
-// only an hour.
+// PastRequests lists a user's own recent requests. They are read from the audit log, because brokers remove a request
+// from their state an hour after it has ended.
 type PastRequests struct {
 	Requests []PastRequest `json:"requests"` // the newest first
-	More     bool          `json:"more"`     // the period may contain more requests
+	More     bool          `json:"more"`     // true if requests within EarlierPeriod may be missing from the list
 }
 
 // PastRequest is one request and its outcome. Only the signed messages in Dossier can be verified.
 type PastRequest struct {
 	Dossier broker.Dossier      `json:"dossier"`
 	State   broker.RequestState `json:"state"`
-	// From is when the grant began. Clients cannot compute it from the approvals in Dossier, because the brokers may
-	// have ignored some of them.
+	// From is when the grant began. Clients cannot work this out from the signed approvals, because they do not know
+	// which of those the brokers counted.
 	From     statement.Time   `json:"from,omitzero"`
 	EndedBy  statement.Person `json:"ended_by,omitzero"`
 	EndedWhy string           `json:"ended_why,omitzero"` // why the grant was revoked

@@ -21,14 +21,19 @@ type Question struct {
 // Lookup is a query to a broker's index of the audit log.
 type Lookup struct {
 	Question
-	// [First, End) are the indexes of the events logged in the period, extended by the usual reporting delay (Prompt).
+	// [First, End) is the range of event indexes that corresponds to the question's period. To include host reports
+	// that were logged a little late, End may lie Prompt seconds beyond the period.
 	First, End uint64
-	Keys       bool // include all ProviderKeysChanged events, and from 0.5.0 all EpochBegun events
-	Hosts      bool // include all enrolments, host removals and policies; brokers up to 0.3.0 refuse this
+	// Keys also asks for every change of an identity provider's keys. Since release 0.5.0, the result includes every
+	// restore (EpochBegun) too.
+	Keys bool
+	// Hosts also asks for every host enrolment, host removal and policy. Brokers up to release 0.3.0 refuse a query
+	// with this flag.
+	Hosts bool
 }
 
-// Prompt is the time within which a host report normally reaches the audit log. The index records the times of reports
-// that took longer.
+// Prompt is the normal maximum delay between something happening on a host and its report reaching the audit log. For a
+// report that took longer, the audit log's index stores when the activity really happened.
 const Prompt statement.Seconds = 60
 
 // NamesSomething reports whether the question filters by anything other than time.
@@ -39,7 +44,8 @@ func (q Question) Overlaps(first, last statement.Time) bool {
 	return last >= q.Since && (q.Until == 0 || first < q.Until)
 }
 
-// HasThread reports whether q.ID matches an ID returned by Event.Thread.
+// HasThread reports whether the request or break-glass session with the given ID passes the filter q.ID. The ID comes
+// from Event.Thread.
 func (q Question) HasThread(id string) bool {
 	if q.ID == "" || q.ID == id {
 		return true

@@ -19,21 +19,23 @@ func Reason(ev event.Event) string {
 	return Of(ev).Why
 }
 
-// foreignKey matches the text of the "key-foreign" refusal, because rules version 4 logged no refusal codes. Do not
-// reword it: this text is in the audit logs of release 0.1.0.
+// foreignKey matches the refusal of a message whose signing key is not the user's (code "key-foreign"). It has to match
+// the text, because rules version 4 logged no refusal codes. Do not reword the pattern: this exact text is in audit
+// logs written by release 0.1.0.
 var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+) is not theirs`)
 
-// endReason explains why the brokers ended a request or a grant. It rewords the "key-foreign" refusal, which normally
-// suggests a forged signature. Here the signature was accepted earlier, so the key must have been removed from the
-// policy since.
+// endReason explains why the brokers ended a request or a grant.
+//
+// It rewords one reason, "key-foreign", which says that the signing key is not the user's and so sounds like a forgery.
+// The signature was accepted earlier, so the real cause must be that a policy change removed the key.
 func endReason(why broker.Reason) string {
 	worded := why.WordedBy(math.MaxInt, map[broker.Code]broker.Wording{
 		"key-foreign": {Text: "a policy change removed {person} or their key {key}"}})
 	return foreignKey.ReplaceAllString(worded.Text, "a policy change removed $1 or their key $2")
 }
 
-// policyCause matches the refusals which show that a policy change has made a grant invalid. It matches refusal codes,
-// and also message text, because rules version 4 logged no codes.
+// policyCause matches the revocation reasons that result from a policy change, such as "not-eligible". It matches both
+// reason codes and message text, because events logged under rules version 4 have no codes.
 var policyCause = text.LazyRegexp(`^(approval|not-eligible|role-|admin-role-|labels-|own-account-|reason-|ticket-|touch-|` +
 	`window-empty|\d+ more approvals needed)`)
 

@@ -10,13 +10,13 @@ import (
 
 // recorded tracks the recordings that hosts reported for one grant or break-glass session.
 type recorded struct {
-	sudo, logins bool // which sessions should have a recording
-	missing      int  // how many pieces of information the host said it lacked when a break-glass session ended
+	sudo, logins bool // whether sudo sessions, and SSH logins, are expected to be recorded
+	missing      int  // number of "missing: …" items in the host's report at the end of a break-glass session
 
 	// The map keys include the host, so that one host's reports cannot affect another's entries.
 	anchors map[onHost]statement.Anchor // the latest reported chunk count and hash of each recording
-	// Owed counts the sessions that still lack a recording, by session name. It is a count because a host may reuse a
-	// name.
+	// owed maps a session name to the number of recordings that are still expected for it. There can be more than one,
+	// because a host may reuse a session name.
 	owed map[onHost]int
 }
 
@@ -28,8 +28,8 @@ type onHost struct {
 
 func (r *recorded) expect(g broker.Grant) {
 	r.sudo = g.Record != policy.RecordNone
-	// If the role permits port forwarding, do not expect a recording of every login. A login that only forwards ports
-	// is not recorded.
+	// If the grant's sessions are recorded, expect a recording of every login, unless the role permits port forwarding.
+	// In that case some logins may only forward ports, and those have no recording.
 	r.logins = r.sudo && !slices.Contains(g.Permit, policy.PortForwarding)
 }
 
@@ -56,9 +56,9 @@ func (r *recorded) add(host statement.HostName, report statement.Report) {
 	r.anchors[recording] = *report.Anchor
 }
 
-// count returns the number of recordings with at least one chunk, and the number that are incomplete because they are
-// empty or have gaps. Once the access is over, unfinished recordings and sessions without a recording also count as
-// incomplete.
+// count returns the number of non-empty recordings, and the number of incomplete ones. A recording is incomplete if it
+// is empty or has gaps. If the access has ended (isOver), recordings that were never finished or never started count as
+// incomplete too.
 func (r *recorded) count(isOver bool) (recordings, incomplete int) {
 	for _, anchor := range r.anchors {
 		if anchor.Pieces > 0 {

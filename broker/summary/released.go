@@ -5,8 +5,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// OCSF is like AsOCSF, but returns a map, with e itself under the key "unmapped". It is kept for external programs that
-// use our released client package.
+// OCSF is like AsOCSF, but returns the event as a map. The key "unmapped" holds e itself. This method exists only for
+// backward compatibility with programs that use our client package.
 func (e Event) OCSF() map[string]any {
 	event := map[string]any{}
 	if data, err := json.Marshal(e.AsOCSF(), jsontext.AllowInvalidUTF8(true)); err == nil {

@@ -25,7 +25,8 @@ func Scope(hosts []statement.HostName, labels map[string]string) []string {
 	return words
 }
 
-// AdminScope is shown where other roles show their hosts: an admin role applies to pim-ssh itself.
+// AdminScope is displayed instead of a list of hosts for an admin role, because such a role gives rights in pim-ssh
+// itself.
 const AdminScope = "pim-ssh"
 
 // Where is like Scope, but returns AdminScope instead of an empty list, for use in sentences.
@@ -45,21 +46,23 @@ type GrantScope struct {
 	Labels map[string]string
 }
 
-// Enrolment is the latest enrolment under a host's name.
+// Enrolment describes the machine that most recently enrolled with a given host name.
 type Enrolment struct {
 	Index    uint64
-	Admitted statement.Time // the AdmittedAt of the host's token; zero if unknown
+	Admitted statement.Time // when the machine got its first enrolment token; zero if unknown
 	Labels   map[string]string
 	Pool     statement.PoolName // the host's pool, if any, which can affect its labels
 	Former   []FormerLabels
 }
 
-// HasReporter reports whether the grant covers the host that sent a report. This must be checked, because a host can
-// name any grant in its report. It verifies no signatures. It does not check that the role allows this host either, so
-// that such a report is not filtered out before the verifier sees it.
+// HasReporter reports whether the grant covers the host that sent a report. The check is needed because a host can name
+// any grant in its report.
 //
-// A grant for named hosts does not cover a machine that was admitted after the request. If the signed timestamps are
-// unknown, the order of events in the audit log decides which came first.
+// HasReporter verifies no signatures, and does not check that the role allows this host. A report that breaks the role
+// must not be filtered out here, or the verifier would never see it.
+//
+// If a grant lists hosts by name, it does not cover a machine that got that name only after the request. Signed
+// timestamps decide which came first or, if they are unknown, the order of events in the audit log.
 func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bool {
 	if len(g.Hosts) > 0 {
 		cameLater := g.Filed < latest.Index && latest.Index <= report.Index && g.Asked < cmp.Or(latest.Admitted, broker.Never)

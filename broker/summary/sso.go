@@ -30,8 +30,8 @@ type SignIn struct {
 // Reading the token needs a policy's SSO settings, so it calls policyFor with the revision that the message names.
 func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) *SignIn {
 	proof, signed := event.ProofOf(ev)
-	// Most messages have no token, so avoid decoding them. The only other way to spell "sign_in" in JSON is with \u
-	// escapes.
+	// Most messages have no SSO token, so search for the field's name before paying for decoding. JSON can also spell
+	// that name with \u escapes, so a payload with any such escape must be decoded too.
 	mayHave := bytes.Contains(proof.Payload, []byte(`"sign_in"`)) || bytes.Contains(proof.Payload, []byte(`\u`))
 	var head statement.Head
 	if !signed || !mayHave || json.Unmarshal(proof.Payload, &head) != nil || head.SignIn.IsZero() {

@@ -1,7 +1,9 @@
-// Package watch defines and parses the frames that a broker sends on a watch stream.
+// Package watch defines and parses the frames of a watch stream, the long-lived HTTP response through which a broker
+// sends updates to a host or user.
 //
-// It is trusted code, because the host's agent decodes frames with it as root. It makes no assumptions about its input
-// and verifies no signatures: a frame that parses is still unverified data from a broker or the uplink.
+// It is security-critical ("trusted") code, because the host's agent runs it as root. It makes no assumptions about its
+// input, and verifies no signatures. A frame that parses is still unverified data, from a broker or from pim-uplink,
+// the process that relays the stream.
 package watch
 
 import (
@@ -29,19 +31,23 @@ const MaxFrame = 4 << 20
 // Frame is one line of a watch stream. Exactly one of Event, Policy, Announced, Restore, Dossier, Ended, Removal,
 // CopyAt, Blocks and Beat is set.
 //
-// A user's stream has Event and Beat. A host's stream has Policy, Announced, Restore, Dossier, Ended and Beat. If the
-// brokers were ever restored, Restore comes before any Dossier or Beat. A host that an operator removed gets only the
-// policies and the Removal.
+// Users receive only Event and Beat (heartbeat) frames, and hosts receive all kinds except Event. If the brokers were
+// ever restored from a backup, a host gets the Restore frame before any Dossier (grant proof) or Beat frame. A host
+// that an operator removed gets only Policy frames and the Removal frame.
 //
 // A host normally resumes after the last event index that it saw. If it sends no index, or an unknown one, the stream
-// begins with a full listing: all policy revisions, and the proof of every live grant for the host. These frames have
-// no Index. The host gets its new index from the heartbeat that follows them, so an interrupted listing starts over. A
-// host that is very far behind also gets the listing, but with only the newer policy revisions.
+// begins with a full listing: all policy revisions, and the proof of every live grant for the host. A host that is very
+// far behind also gets the listing, but with only the newer policy revisions.
+//
+// The frames of a listing have no index. The host gets its new index from the heartbeat that follows them, so an
+// interrupted listing starts over.
 type Frame struct {
-	Index   *uint64          `json:"index,omitzero"` // all events up to this index have been sent; must be the first field
+	// Index says that all events up to this index have been sent. It must stay the first field, because Parse looks for
+	// it at the start of a malformed line.
+	Index   *uint64          `json:"index,omitzero"`
 	Event   jsontext.Value   `json:"event,omitzero"` // the event, with refusal reasons spelled out as text
 	Policy  *statement.Proof `json:"policy,omitzero"`
-	Restore *statement.Proof `json:"restore,omitzero"` // the restore that began the newest epoch
+	Restore *statement.Proof `json:"restore,omitzero"` // the operator's signed message for the latest restore from backup
 	Dossier *broker.Dossier  `json:"dossier,omitzero"`
 	Ended   *EndedFrame      `json:"ended,omitzero"`
 	Removal *statement.Proof `json:"removal,omitzero"` // an operator's removal of this host
@@ -51,17 +57,18 @@ type Frame struct {
 	// 0.1.0.
 	Announced *statement.Proof `json:"announced,omitzero"`
 
-	// CopyAt is the address of another machine that has this host's identity. Hosts of 0.1.0 do not get it.
+	// CopyAt warns a host that another machine, at this address, is using its identity key. It is not sent to hosts on
+	// release 0.1.0.
 	CopyAt netip.Addr `json:"copy_at,omitzero"`
 
-	// Blocks lists blocked and unblocked keys. It goes only to hosts that sent the digest of their block list. The
-	// frame has no Index.
+	// Blocks tells a host which keys were blocked or unblocked. A host gets such frames only if it sent a digest of its
+	// own list of blocks when it connected. They carry no event index.
 	Blocks *BlocksFrame `json:"blocks,omitzero"`
 
 	// Checkpoint accompanies a heartbeat to a host. It is the newest signed checkpoint of the broker's audit log.
 	Checkpoint string `json:"checkpoint,omitzero"`
-	// Rules accompanies a heartbeat to a host. It is the rules version in force. Hosts of 0.1.0 send reports only after
-	// receiving it.
+	// Rules is the rules version in force, and is set in heartbeats to hosts. A host on release 0.1.0 sends no reports
+	// until it has received this value.
 	Rules int `json:"rules,omitzero"`
 	// CeilingUntil accompanies a heartbeat to a host that has reached its daily limit of reports, and says when the
 	// limit resets.
@@ -71,27 +78,30 @@ type Frame struct {
 // EndedFrame tells a host that a grant has ended. It is accepted without a user's signature, because it can only take
 // access away.
 type EndedFrame struct {
-	// Request is the hash of the request's payload. The host also uses it to name its marker for the ended grant.
+	// Request identifies the grant, by the hash of its request's payload. The host also uses this hash as the name
+	// under which it records that the grant has ended.
 	Request statement.Hash  `json:"request"`
 	How     broker.EndedHow `json:"how"`
 	At      statement.Time  `json:"at"`
 
-	// Span tells the host how long to remember that the grant has ended.
+	// Span includes the latest time at which the request could give access. This tells the host how long it must
+	// remember that the grant has ended.
 	Span broker.RequestSpan `json:"span,omitzero" since:"6"`
 }
 
-// BlocksFrame carries the signed messages that block and unblock keys, in audit log order. A stream starts with the
-// newest message for every key that was ever blocked, and then sends new messages as they arrive. The initial list is
-// skipped if the digest that the host sent shows that its list is up to date. The first BlocksFrame of a stream is sent
-// even if it is empty.
+// BlocksFrame carries the signed messages that block and unblock keys, in audit log order.
+//
+// When a host connects, it sends a digest of the blocks that it knows. If they are out of date, the broker first sends
+// the newest message for every key that was ever blocked. After that, it sends new messages as they arrive. The first
+// BlocksFrame of a stream is sent even if it is empty.
 type BlocksFrame struct {
 	Keys []KeyStatement `json:"keys"`
 	More bool           `json:"more,omitzero"` // another BlocksFrame follows immediately
-	All  bool           `json:"all,omitzero"`  // this series of frames lists every key that was ever blocked
+	All  bool           `json:"all,omitzero"`  // the frame belongs to the full list of all keys ever blocked, not to an update
 }
 
-// KeyStatement pairs a key with the newest signed message that blocks or unblocks it. Apply the message only to Key: it
-// may name other keys too, but be out of date for them.
+// KeyStatement pairs a key with the newest signed message that blocks or unblocks it. The message may name other keys
+// too. Do not apply it to those, because there may be newer messages about them.
 type KeyStatement struct {
 	Key   statement.Key   `json:"key"`
 	Proof statement.Proof `json:"proof"`
@@ -99,7 +109,9 @@ type KeyStatement struct {
 
 // BadFrame is the error for a line that this version cannot parse as a frame. The rest of the stream can still be read.
 type BadFrame struct {
-	InList bool // the line has no event index, so it may be part of the listing at the start of a stream
+	// InList is true if the line has no event index. It may then belong to the list of policies and grants with which a
+	// host's stream starts.
+	InList bool
 	Err    error
 }
 
@@ -108,8 +120,8 @@ func (b *BadFrame) Error() string { return b.Err.Error() }
 
 // Parse decodes one line, without its newline. Its error wraps a *BadFrame.
 //
-// It ignores unknown fields, because the broker may be newer. A frame with no known content is still an error: it might
-// end a grant, so the host must not carry on as if it were up to date.
+// It ignores unknown fields, because the broker may run a newer release. But a frame that has only unknown content is
+// an error. Such a frame might end a grant, so the host must not assume that it is still up to date.
 func Parse(line []byte) (Frame, error) {
 	var frame Frame
 	err := errors.New("the frame is too large")
@@ -126,7 +138,8 @@ func Parse(line []byte) (Frame, error) {
 	return frame, nil
 }
 
-// valid reports whether exactly one member is set.
+// valid reports whether the frame has exactly one kind of content. The fields that accompany a heartbeat are allowed
+// only in a heartbeat.
 func (f Frame) valid() bool {
 	set := 0
 	for _, is := range []bool{f.Event != nil, f.Policy != nil, f.Announced != nil, f.Restore != nil,

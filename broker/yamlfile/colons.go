@@ -38,8 +38,9 @@ func joinColons(tokens token.Tokens) token.Tokens {
 	return joined
 }
 
-// isSplitWord reports whether a word is followed by a colon and another word, without quotes or spaces between them.
-// It stops at 1000 bytes, because each join copies the word.
+// isSplitWord reports whether word and the next two tokens are really one word with a colon in it, such as corp:dba,
+// without quotes or spaces. It returns false once the word has 1000 bytes, because the caller copies the whole word
+// each time it joins another part.
 func isSplitWord(word *token.Token, rest token.Tokens) bool {
 	isBare := func(t *token.Token) bool { return t.Indicator == token.NotIndicator && t.Type != token.InvalidType }
 	return len(rest) > 2 && len(word.Origin) < 1000 && isBare(word) && rest[0].Type == token.MappingValueType &&

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/bounded"
 )
 
-// MaxSize is the size of the largest file, in bytes. It leaves room for the indentation and comments of a policy that
-// is 1 MiB once signed.
+// MaxSize is the size limit for a YAML file, in bytes. A signed policy can have up to 1 MiB, and its source file needs
+// more than that for indentation and comments.
 const MaxSize = bounded.MaxFile
 
 // The library's parser is recursive, and takes quadratic time or memory on several kinds of input. These limits are
@@ -20,17 +20,18 @@ const (
 	maxDepth   = 32      // nesting depth of mappings
 	maxIndent  = 100     // deepest column at which a "- item" may start
 	maxPath    = 512     // bytes in a key's full path, which the parser copies for every value
-	maxKeys    = 15_000  // keys per mapping: the parser copies all later keys for every key
+	maxKeys    = 15_000  // keys in one mapping; parsing time is quadratic, as each key copies all later ones
 	maxMissing = 100     // places where a comma or a newline is missing
-	// maxEmpty limits the number of empty values, anchors and tags. For each of them, the parser may have to move all
-	// later tokens.
+	// maxEmpty limits the total number of anchors, tags and empty values. They are slow to parse, because for each one
+	// the parser may have to shift all later tokens in its list.
 	maxEmpty = 5000
 )
 
 const nestedTooDeeply = "lists and mappings are nested too deeply"
 
-// checkPunctuation limits the lexer's memory use by counting punctuation marks. Every token is a mark or follows one.
-// Not every mark is a token, so this limit is higher than maxTokens.
+// checkPunctuation refuses a file with too many punctuation marks, before the lexer can use too much memory on it. The
+// number of marks bounds the number of tokens, because every token is a mark or follows one. The limit is higher than
+// maxTokens, because some marks, such as those in strings, start no token.
 func (r *Reader) checkPunctuation() bool {
 	marks := 0
 	for _, mark := range strings.Split("[]{},:-?&*!#|>%\"'\n\r", "") {
@@ -170,7 +171,7 @@ func (o *outline) followsEmptyValue(t *token.Token) bool {
 // places is still passed to the parser, whose error message is better than ours.
 type separators struct {
 	last    *token.Token
-	key     *token.Token // the last colon; cleared by a comma, bracket, dash or new line
+	key     *token.Token // the colon after the latest key; reset to nil by a comma, opening bracket or dash
 	missing int
 }
 

@@ -40,8 +40,8 @@ type Pair struct {
 	Value ast.Node
 }
 
-// Pairs returns a mapping's keys in the order written. It reports and leaves out keys that are repeated or are not
-// text. The last argument names the mapping in error messages.
+// Pairs returns a mapping's keys and values in the order written. A duplicate or non-string key is reported as a
+// problem and left out. The argument "what" names the mapping in error messages.
 func (r *Reader) Pairs(n ast.Node, what string) ([]Pair, bool) {
 	mapping, is := n.(*ast.MappingNode)
 	if !is {

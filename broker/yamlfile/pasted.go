@@ -31,9 +31,11 @@ var pastedTexts = []struct {
 	{text.LazyRegexp(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
 }
 
-// pastedCauses looks near each reported problem for a probable cause from pastedTexts, such as a typographic quote. The
-// parser itself reports only the symptom. Other lines are not searched, because such text can be valid, for example in
-// a key's comment.
+// pastedCauses looks for pasted text, such as a typographic quote, that probably caused the reported problems. The
+// parser's own errors describe only the symptom.
+//
+// Only lines near a problem are searched. Elsewhere the same text can be valid, for example in the comment of an SSH
+// key.
 func (r *Reader) pastedCauses() Errors {
 	var causes Errors
 	next := math.MaxInt // the number of the next line that is neither blank nor a comment
@@ -42,7 +44,8 @@ func (r *Reader) pastedCauses() Errors {
 		if strings.Trim(line, " \t") == "" {
 			continue
 		}
-		// The parser may notice the problem one line earlier or later.
+		// Count problems on the neighbouring lines too, because the parser may report a problem one line before or
+		// after its cause.
 		isNear := slices.ContainsFunc(r.problems, func(e Error) bool { return e.Line >= i && e.Line <= next })
 		next = i + 1
 		if !isNear {

@@ -34,7 +34,7 @@ func invisible(c rune) bool {
 	return unicode.In(c, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp)
 }
 
-// refusedTokens are YAML features that Parse refuses, with the alternative.
+// refusedTokens maps each YAML feature that Parse refuses to its error message.
 var refusedTokens = map[token.Type]string{
 	token.AnchorType:     "anchors (&) are not allowed: write the value out",
 	token.AliasType:      "aliases (*) are not allowed: write the value out",
@@ -114,7 +114,8 @@ func beginsCertificates(tokens token.Tokens, i int) bool {
 		tokens[i-2].Value == "ca"
 }
 
-// afterBlock reports whether the text follows | or >, which are refused separately.
+// afterBlock reports whether tokens[i] is the text of a YAML block that starts with | or >. Such blocks are checked
+// separately, and have their own error message.
 func afterBlock(tokens token.Tokens, i int) bool {
 	return i > 0 && (tokens[i-1].Type == token.LiteralType || tokens[i-1].Type == token.FoldedType)
 }

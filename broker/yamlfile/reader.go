@@ -89,7 +89,8 @@ func (r *Reader) tokenize(source string) bool {
 
 // parseTokens returns the root of the document, or nil if it is empty or invalid.
 func (r *Reader) parseTokens() ast.Node {
-	tree, err := parser.Parse(r.Tokens, 0, parser.AllowDuplicateMapKey()) // Pairs reports duplicates, with a better message
+	// Let the parser accept duplicate keys. Reader.Pairs reports them later, with a better message.
+	tree, err := parser.Parse(r.Tokens, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		r.reportLibraryError("invalid YAML: ", err)
 		return nil

@@ -2,9 +2,11 @@ package yamlfile
 
 import "github.com/goccy/go-yaml"
 
-// DecodeSaved is like Decode, but as lenient as releases up to 0.3.0 were. It ignores every document after the first,
-// and keeps odd characters at the ends of a value. The limits still apply. Use it only as a fallback, and show the user
-// the error that Decode returned.
+// DecodeSaved is a lenient version of Decode, for files that releases up to 0.3.0 accepted. It ignores all YAML
+// documents after the first, and allows invisible characters and no-break spaces at the ends of a value. The limits on
+// size and nesting still apply.
+//
+// Call it only after Decode has failed, and still show Decode's error to the user.
 func DecodeSaved(name string, data []byte, into any) error {
 	r := &Reader{Name: name}
 	if source, ok := r.decodeText(data); !ok || !r.tokenize(source) {

@@ -10,12 +10,12 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// Decode reads a settings file into a pointer to a struct with yaml tags. An empty file changes nothing. Unknown and
-// duplicate keys are errors, of type Errors. keys lists the keys of all levels, so that a key at the wrong level gets a
-// hint about indentation.
+// Decode parses a settings file. The argument "into" must point to a struct with yaml tags, which an empty file leaves
+// unchanged. Unknown and duplicate keys give an error of type Errors. The argument "keys" lists the valid keys of all
+// nesting levels, so that a key at the wrong level gets a hint about indentation.
 //
-// Unlike Parse, it accepts anchors, merge keys, tags, block text, tabs and any bytes in comments. Released versions
-// accept them, and a daemon must still start after an upgrade.
+// Unlike Parse, Decode accepts anchors, merge keys, tags, block text, tabs and any bytes in comments. Earlier releases
+// accepted these, and a daemon must still start with the same file after an upgrade.
 func Decode(name string, data []byte, keys []string, into any) error {
 	r := &Reader{Name: name}
 	source, ok := r.decodeText(data)
@@ -109,7 +109,8 @@ func (r *Reader) checkTree(root ast.Node) tree {
 	return t
 }
 
-// visit checks a value and returns its expanded size, or one more than maxTokens if it is larger.
+// visit checks n and its children for duplicate keys and unknown aliases. It returns the number of nodes that n would
+// have with all aliases expanded, capped at maxTokens+1.
 func (t tree) visit(n ast.Node) int {
 	size := 1
 	switch n := n.(type) {
@@ -131,7 +132,7 @@ func (t tree) visit(n ast.Node) int {
 		size += t.visit(n.Value)
 	case *ast.AnchorNode:
 		name := n.Name.GetToken().Value
-		delete(t.anchors, name) // a value cannot contain itself
+		delete(t.anchors, name) // Treat the anchor as undefined inside its own value, so that the value cannot refer to itself.
 		size += t.visit(n.Value)
 		t.anchors[name] = anchored{n.Value, size}
 	case *ast.AliasNode:

@@ -17,7 +17,8 @@ type shapes struct {
 	keys []string // the valid keys at all nesting levels
 }
 
-// check reports where a value does not fit a type. The last argument names the value in error messages.
+// check reports each place where the YAML value n does not fit the Go type t. The argument "what" names the value in
+// error messages.
 func (s shapes) check(n ast.Node, t reflect.Type, what string) {
 	n = s.resolve(n)
 	if n == nil || n.Type() == ast.NullType || s.Full() {

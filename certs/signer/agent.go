@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// answerTimeout is how long an ssh-agent may take to answer: long enough for a touch, short enough that a hung socket
-// does not block the broker for ever.
+// answerTimeout is how long an ssh-agent may take to answer. It leaves time for someone to touch a hardware key, but
+// keeps a hung ssh-agent from blocking the broker for ever.
 const answerTimeout = 15 * time.Second
 
 // agentKey signs with a key in an ssh-agent. It dials for every signature, so the ssh-agent may be restarted. Safe for

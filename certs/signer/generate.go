@@ -30,7 +30,8 @@ func Generate(rand io.Reader, keyType statement.KeyType, path, comment string) (
 	return key, nil
 }
 
-// writeNew never follows or replaces an existing file, and removes its own file after a failure.
+// writeNew creates and syncs a new file. It fails if path already exists, even as a symlink. If writing fails, it
+// removes the new file.
 func writeNew(path string, data []byte) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -15,11 +15,11 @@ import (
 
 // Spec is the content of a certificate. The broker computes all of it from signed statements; clients choose nothing.
 type Spec struct {
-	Principal string         // pim-g-<stem>, from broker.Stem.Principal
+	Principal string         // "pim-" followed by the grant ID, as broker.Stem.Principal returns it
 	Key       statement.Key  // a key that the holder listed in a signed message
 	From      statement.Time // valid from, inclusive
 	Until     statement.Time // valid until, exclusive: the end of the grant's window
-	Serial    uint64         // index of the CertificateIssued event, which must be logged before signing
+	Serial    uint64         // the audit log index of the CertificateIssued event; log that event before signing
 	KeyID     string         // what sshd logs: 1 to 200 of a-z A-Z 0-9 and . _ - : @ = + ' % ~
 
 	Extensions []string // extensions in addition to permit-pty
@@ -51,8 +51,9 @@ func draft(s Spec) (*ssh.Certificate, error) {
 	return cert, nil
 }
 
-// Sign makes a certificate, has the CA sign it and checks the result as a host would, to detect a CA that misbehaves.
-// It returns one authorized_keys line with its newline. Randomness goes into the nonce.
+// Sign builds a certificate and has the CA sign it. To detect a faulty CA, it then checks the result as a host would.
+// It returns the certificate as one authorized_keys line, including the newline. The certificate's nonce is read from
+// rand.
 func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 	if ca == nil {
 		return nil, errors.New("certificate: no CA key to sign with")

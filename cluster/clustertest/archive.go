@@ -9,8 +9,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ClosePeriod adds events up to the end of a bundle, waits until they are old enough to archive, and returns their
-// archive snapshot. Setup.Keep must be 1.
+// ClosePeriod prepares the audit log for archiving, and returns the archive snapshot. It pads the log to a multiple of
+// statement.ArchiveStep events, and waits until they are old enough to archive. The retention period, Setup.Keep, must
+// be 1 second.
 func (c *Cluster) ClosePeriod() *carryover.Carryover {
 	c.Deployment.T.Helper()
 	var events uint64

@@ -38,8 +38,8 @@ type answer struct {
 // errNoAnswer means that no response arrived, so the request may or may not have taken effect.
 var errNoAnswer = errors.New("no answer")
 
-// call sends a client's request to a broker over the simulated network. The response is lost if way, a random number in
-// [0, 1), is below the link's loss rate.
+// call sends a client's request to a broker over the simulated network. The argument "way" is a random number in [0, 1)
+// that simulates packet loss: the response is dropped if the number is below the link's loss rate.
 func (c *Cluster) call(ctx context.Context, to statement.BrokerName, way float64, request *http.Request) (answer,
 	error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

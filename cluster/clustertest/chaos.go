@@ -22,18 +22,18 @@ type Options struct {
 	FaultTime time.Duration // how long faults are injected, in virtual time; default 40 s
 	Pause     time.Duration // between two actions of one user; default 1.5 s
 	Faults    []string      // names of the faults to inject; nil means all
-	// Restore is how long faults are injected after a restore from backup. If it is 0, one seed in five does a restore,
-	// followed by 15 s of faults.
+	// Restore, if positive, makes the run restore the cluster from a backup, and then inject faults for this long. If
+	// it is 0, the seed decides: one run in five does a restore, followed by 15 s of faults.
 	Restore time.Duration
-	// Keep is how long brokers keep events before they may be archived, or -1 for no archive. If it is 0, half of the
-	// seeds use an archive.
+	// Keep is how old events must be before they may be archived, or -1 to disable archiving. If it is 0, the seed
+	// decides, and half of the runs archive events.
 	Keep  statement.Seconds
 	Shape Setup
 }
 
 // How long a run waits for the cluster while no faults are injected.
 const (
-	settleTimeout = 45 * time.Second // for all brokers to answer again and agree
+	settleTimeout = 45 * time.Second // time for all brokers to recover from the faults and reach the same state
 	startTimeout  = 20 * time.Second
 )
 
@@ -46,7 +46,7 @@ type Run struct {
 	hosts   []*host
 	faults  map[string]int
 
-	operating  sync.Mutex // held during a membership change, or a fault that may destroy a disk
+	operating  sync.Mutex // ensures that only one membership change or disk-destroying fault runs at a time
 	procedures sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
@@ -121,7 +121,8 @@ func Play(t testing.TB, seed uint64, options Options) *Run {
 	return r
 }
 
-// withDefaults fills in the options that are not set. One seed in three uses the production snapshot settings.
+// withDefaults fills in the options that are not set, choosing some at random from the seed. For example, two runs in
+// three take raft snapshots very often, and the rest use the production settings.
 func (o Options) withDefaults(seed uint64) Options {
 	random := newDice(seed, streamEnd, 1)
 	o.Shape.CheckRaft = true
@@ -282,7 +283,8 @@ func (r *Run) readState(ctx context.Context, l *process) bool {
 	return true
 }
 
-// settle waits until every broker answers, sends the unanswered statements again, and reads everything a last time.
+// settle collects the results after the faults have ended. It waits until every broker responds, resends the signed
+// messages that never got a response, and reads each broker's final state. It returns what went wrong, or "".
 func (r *Run) settle(background context.Context) string {
 	ctx, cancel := context.WithTimeout(background, settleTimeout)
 	defer cancel()
@@ -311,7 +313,9 @@ func (r *Run) settle(background context.Context) string {
 		if r.agreed() {
 			break
 		}
-		if network.Sleep(ctx, 300*time.Millisecond) != nil { // an expiry was logged between two reads, so retry
+		// The brokers' event counts differ, which happens if an expiry was logged between our reads. Wait and read them
+		// all again.
+		if network.Sleep(ctx, 300*time.Millisecond) != nil {
 			break
 		}
 	}
@@ -363,7 +367,8 @@ func (r *Run) askFreshHosts(ctx context.Context) {
 	}
 }
 
-// freshCopy returns a copy of a host that knows only what one broker has just told it.
+// freshCopy returns a clone of a simulated host. The clone starts without any saved grants, and learns them by briefly
+// connecting to the given broker.
 func (r *Run) freshCopy(ctx context.Context, like *host, at statement.BrokerName) *host {
 	fresh := &host{run: r, machine: like.identity(), key: like.key, signer: like.signer}
 	fresh.loseDisk()

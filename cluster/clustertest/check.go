@@ -31,7 +31,7 @@ func (r *Run) Failures() []string {
 		wrong = append(wrong, r.failure)
 	}
 
-	// Keep the grants of all epochs, because a host that has not heard of a restore still uses earlier grants.
+	// Keep the grants from before a restore too, because a host goes on accepting them until it hears of the restore.
 	known := map[broker.Stem]broker.Grant{}
 	for _, c := range r.epochs {
 		r.epoch = c
@@ -61,7 +61,8 @@ func (r *Run) Failures() []string {
 	return wrong
 }
 
-// checkOrder checks that the operations are linearizable according to the model, separately for each target.
+// checkOrder checks that the recorded operations are linearizable according to the model. Requests affect each other
+// only if they have the same user, role and hosts, so each such group is checked separately.
 func (r *Run) checkOrder() []string {
 	by := map[target][]*Op{}
 	for _, op := range r.history.ops {
@@ -84,7 +85,8 @@ func (r *Run) checkOrder() []string {
 	return wrong
 }
 
-// stuck lists the longest partial linearization, followed by the operations that did not fit into it.
+// stuck explains a failed linearizability check. It lists the longest valid order of operations that was found,
+// followed by the operations that could not be added to it.
 func stuck(m porcupine.Model, ops []porcupine.Operation) string {
 	_, info := porcupine.CheckOperationsVerbose(m, ops, checkTimeout)
 	var best []int
@@ -109,8 +111,9 @@ func stuck(m porcupine.Model, ops []porcupine.Operation) string {
 	return b.String()
 }
 
-// checkLooks checks that no state read is older than a read that finished before it began, or than an acknowledged
-// write. Reads with the same event count must have the same digest.
+// checkLooks checks that no read of a broker's state was stale. A read must include every write that was acknowledged,
+// and everything that another read had returned, before it began. Also, two reads that saw the same number of events
+// must have seen the same state.
 func (r *Run) checkLooks() []string {
 	var wrong []string
 	digests := map[uint64]statement.Hash{}
@@ -216,7 +219,9 @@ func fold(events []event.Event) (map[broker.Stem]broker.Grant, map[broker.Stem]b
 	var now statement.Time
 	for index, ev := range events {
 		if _, begins := ev.(*event.EpochBegun); begins {
-			now = 0 // time may go backwards here, because a restore resets the log's time to the operator's clock
+			// Allow the timestamps to go backwards here, because a restore resets the audit log's time to the
+			// operator's clock.
+			now = 0
 		}
 		if ev.Head().Index != uint64(index) || ev.Head().At < now {
 			wrong = append(wrong, fmt.Sprintf("event %d says that it is %d, at %s after %s", index, ev.Head().Index,
@@ -259,7 +264,8 @@ func (r *Run) checkStarts(opened map[broker.Stem]broker.Grant) []string {
 	return wrong
 }
 
-// checkHosts checks that the fresh hosts accept exactly the grants that are active according to the log.
+// checkHosts checks the hosts that connected without saved grants at the end of the run (see askFreshHosts). Each must
+// accept exactly those of its grants that the audit log shows as active.
 func (r *Run) checkHosts(opened map[broker.Stem]broker.Grant, ended map[broker.Stem]bool) []string {
 	var wrong []string
 	for _, n := range r.freshHosts {

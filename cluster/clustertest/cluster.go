@@ -41,18 +41,20 @@ const (
 
 // Setup configures a simulated cluster.
 type Setup struct {
-	Snapshots uint64      // commands between raft snapshots; 0 means the production settings
+	Snapshots uint64      // raft takes a snapshot after this many commands; 0 means as in production
 	Trailing  uint64      // commands that raft keeps after a snapshot
 	Breakage  InjectedBug // a deliberate bug that the checks should find
-	Rewrites  bool        // rewrite events.db after each sealed bundle
-	Spares    int         // brokers without a disk, in addition to the one that every cluster has
+	Rewrites  bool        // always remove old events from events.db by rewriting the whole file
+	Spares    int         // extra brokers that can join later; one such broker is always created
 
-	// Keep is the archive's retention period in the first policy, or 0 for no archive. It is set there because a later
-	// revision that set it would be delayed by a week.
+	// Keep is how old events must be before they may be archived, or 0 to disable archiving. It goes into the first
+	// policy, because a later revision that set it would take effect only after a week.
 	Keep statement.Seconds
 
-	NoCommitTimer bool // raft tells followers of a commit only with the next entry
-	CheckRaft     bool // check raft's invariants; leave off in tests that restart a broker on an old disk
+	NoCommitTimer bool // disables raft's timer that tells followers of a commit when no further entry is sent
+	// CheckRaft checks raft's invariants during the test. Leave it off if the test restarts a broker on an outdated
+	// disk, which breaks them.
+	CheckRaft bool
 
 	// Live receives the journal and the history as they are written, so that they survive a crash of the test. It may
 	// be nil.
@@ -151,8 +153,8 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 	return c
 }
 
-// memoryDir returns an in-memory directory, if there is one. Crash images simulate durability, so no real disk is
-// needed.
+// memoryDir returns a directory on an in-memory file system, or "" if there is none. The tests need no real disk,
+// because they simulate what a disk holds after a crash (see crashimage.go).
 func memoryDir() string {
 	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
 		return "/dev/shm"
@@ -289,7 +291,7 @@ type process struct {
 	dropping sync.WaitGroup
 	raft     atomic.Pointer[raft.Raft] // set if raft's invariants are checked
 	term     uint64                    // the highest raft term seen; guarded by invariants.mu
-	unsynced [][]byte                  // copies of raft.db before its latest writes, for the NoSync bug
+	unsynced [][]byte                  // recent copies of raft.db, to undo writes when the NoSync bug is injected
 	random   *randv2.Rand
 	mu       sync.Mutex // guards random and unsynced
 }
@@ -430,7 +432,7 @@ func (l *process) disconnect() {
 	l.listener.Close()
 }
 
-// closeNode closes a killed process's node, once nothing waits for it.
+// closeNode closes the node of a killed process. It first waits for the node's pending calls to time out.
 func (l *process) closeNode() error {
 	time.Sleep(closeDelay)
 	closed := make(chan error, 1)

@@ -14,11 +14,13 @@ import (
 // This file simulates what a broker's disk holds after a crash: a point-in-time copy of its directory, possibly with a
 // partly written database transaction.
 
-// headerPages are the first pages of a bbolt file. One of them is written last, after everything else is synced.
+// headerPages is the number of header pages at the start of a bbolt file. A transaction updates one of them as its last
+// step, after all its other pages are synced.
 const headerPages = 2
 
-// tornWrite mixes the pages of a bbolt file from before (had) and after (has) one transaction, as a crash could. If the
-// two are not exactly one transaction apart, it returns has.
+// tornWrite simulates a crash in the middle of a bbolt transaction. It takes the file's contents before the transaction
+// (had) and after it (has), and returns a random mix of their pages. If the two are not exactly one transaction apart,
+// it returns the later contents unchanged.
 func tornWrite(random *rand.Rand, had, has []byte) []byte {
 	if transaction(has) != transaction(had)+1 {
 		return has
@@ -26,7 +28,7 @@ func tornWrite(random *rand.Rand, had, has []byte) []byte {
 
 	page := int(binary.LittleEndian.Uint32(has[24:])) // the page size follows the page header, magic and version
 	mixed := bytes.Clone(had)
-	if len(has) > len(had) { // bbolt grows and syncs the file before it writes any page
+	if len(has) > len(had) { // The file has its new size even after a crash, because bbolt grows and syncs it before writing any page.
 		mixed = append(mixed, make([]byte, len(has)-len(had))...)
 	}
 

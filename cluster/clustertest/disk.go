@@ -24,8 +24,8 @@ type diskFaults struct {
 	slow      time.Duration // upper bound of a random delay on each write
 	stall     time.Duration // fixed delay on each write
 	fails     syscall.Errno // if not 0, writes fail with this error
-	stepsFail bool          // fail only the storage steps that compress or drop events
-	onlyLog   bool          // restricts fails to the raft log
+	stepsFail bool          // make compressing and deleting old events fail, but no other writes
+	onlyLog   bool          // inject the errno only into writes to the raft log
 	injected  bool          // a write has failed on purpose, so the broker is allowed to stop
 }
 
@@ -38,11 +38,11 @@ const (
 	after  moment = "after"
 )
 
-// death is a planned crash at a write point.
+// death is a crash that is planned to happen before, during or after a certain kind of disk write.
 type death struct {
 	at     cluster.Point
 	when   moment
-	skip   int // writes at that point to let pass first
+	skip   int // how many writes of that kind succeed before the crash
 	silent bool
 }
 
@@ -82,8 +82,8 @@ func (l *process) write(at cluster.Point, do func() error) error {
 	}
 }
 
-// allocateNothing pretends to reserve blocks. A full disk is simulated, so no broker needs them, and in memory they
-// would cost up to 26 MiB of zeroed pages at each start.
+// allocateNothing replaces the system call that reserves disk space, and does nothing. The tests only simulate a full
+// disk, so no real reserve is needed. On an in-memory file system, it would cost up to 26 MiB of RAM at each start.
 func allocateNothing(*os.File, int64, int64) error { return nil }
 
 // delay blocks while the disk is slow or the process is frozen.
@@ -115,8 +115,8 @@ func (b *Broker) writeError(at cluster.Point) error {
 	if b.diskFaults.fails == 0 || (b.diskFaults.onlyLog && at != cluster.PointLog) {
 		return nil
 	}
-	// Record that the broker now has a valid reason to stop. A full disk while compressing or dropping events is no
-	// such reason, because the broker should just retry later.
+	// Note that the error was injected, so that the test accepts it if the broker stops. The exception is a full disk
+	// while compressing or deleting old events: the broker must keep running then, and retry later.
 	if b.diskFaults.fails != syscall.ENOSPC || (at != cluster.PointSeal && at != cluster.PointDrop) {
 		b.diskFaults.injected = true
 	}

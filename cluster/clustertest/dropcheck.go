@@ -28,15 +28,16 @@ const (
 	reachedResume    = "host resumes from the archive"
 )
 
-// drop records that a broker dropped the events before first.
+// drop records that a broker deleted its archived events. The field "first" is the index of the oldest event that it
+// kept.
 type drop struct {
 	by     statement.BrokerName
 	first  uint64
-	latest statement.Time // the latest time that any clock had shown by then
+	latest statement.Time // the highest time that any broker's clock had shown when the events were deleted
 }
 
-// resumedHost is a host that reconnected after the next event that it needed had been archived. The field at is when it
-// stopped listening again.
+// resumedHost is a simulated host that was offline for so long that events it had missed were archived, and then
+// briefly reconnected. The field "at" is when that connection ended.
 type resumedHost struct {
 	host *host
 	at   statement.Time
@@ -77,7 +78,8 @@ func (c *Cluster) takeDrops() (taken []drop) {
 	return taken
 }
 
-// waitForTidyDisks waits until no broker has anything left to seal, drop or remove.
+// waitForTidyDisks waits until every broker has finished compressing old events, deleting archived ones and removing
+// outdated files.
 func (r *Run) waitForTidyDisks(ctx context.Context) error {
 	for _, name := range r.cluster.Members() {
 		for err := r.checkDisk(ctx, name); err != nil; err = r.checkDisk(ctx, name) {
@@ -89,8 +91,9 @@ func (r *Run) waitForTidyDisks(ctx context.Context) error {
 	return nil
 }
 
-// checkDisk checks that a broker's disk is not marked as damaged, and that it holds exactly the newest archive snapshot
-// and the sealed bundles after it.
+// checkDisk checks that a broker's data is not marked as corrupt, and that its events directory has exactly the
+// expected files. Those are the newest archive snapshot, and one compressed file for each full bundle of 256 events
+// after it.
 func (r *Run) checkDisk(ctx context.Context, name statement.BrokerName) error {
 	l := r.cluster.brokers[name].process()
 	if l == nil {
@@ -144,8 +147,9 @@ func (r *Run) readAuditLog(l *process, end uint64) (*carryover.Carryover, [][]by
 	return from, slices.Concat(r.archive.leaves[:from.Size()], own), err
 }
 
-// checkDrops checks that brokers dropped only events that are in the archive, that a correct message from the operator
-// covers, and that are older than the policy's retention period.
+// checkDrops checks that brokers deleted events only when they were allowed to. The events must be in the archive, and
+// be older than the policy's retention period. The operator must also have signed a correct message that declares them
+// archived.
 func (r *Run) checkDrops(events []event.Event) []string {
 	var wrong []string
 	leaves := r.final[0].leaves
@@ -179,8 +183,9 @@ func (r *Run) checkDrops(events []event.Event) []string {
 	return wrong
 }
 
-// checkResumed checks the hosts that reconnected after the events that they needed had been archived. Each host must
-// know which grants had opened and ended, up to the event index that it reached. It may also know of later events.
+// checkResumed checks the hosts that reconnected after some of the events they had missed were archived. Such a host
+// must still know of every grant that opened or ended up to its new position in the audit log. It may know of later
+// events too.
 func (r *Run) checkResumed(events []event.Event) []string {
 	var wrong []string
 	_, endedLater, _ := fold(events)

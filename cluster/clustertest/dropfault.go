@@ -22,14 +22,16 @@ var dropFaults = []fault{
 	{"away for a drop", 10, (*Run).awayForDrop},
 }
 
-// The steps of sealing and dropping.
+// The storage steps at which a fault can be injected, while old events are compressed or deleted. Only those in
+// writingSteps are made to fail with a full disk.
 var (
 	writingSteps = []storage.Step{storage.StepRename, storage.StepCommit, storage.StepPrune, storage.StepReplace,
 		storage.StepForget}
 	allSteps = append([]storage.Step{storage.StepRemoveCarryover, storage.StepRemoveBundle}, writingSteps...)
 )
 
-// stepFault is a fault that fires once, when a broker next reaches a given storage step. It survives restarts.
+// stepFault is a fault that fires once, the next time that a broker reaches a given storage.Step. It stays planned if
+// the broker restarts before then.
 type stepFault string
 
 const (
@@ -52,7 +54,8 @@ func (r *Run) diskFailsAtStep(_ context.Context, d *dice) {
 func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {
 	step := among[d.IntN(len(among))]
 	names := []statement.BrokerName{r.anyBroker(d).Name}
-	// If events.db is always rewritten, the prune step never runs, so use the step that runs instead.
+	// A run that always rewrites events.db never reaches StepPrune. Plan the fault for the equivalent StepReplace
+	// instead.
 	if step == storage.StepPrune && r.options.Shape.Rewrites {
 		step = storage.StepReplace
 	}
@@ -133,7 +136,8 @@ func (l *process) Release(context.Context, uint64) error { return nil }
 // Bytes returns 0, because Release writes nothing.
 func (l *process) Bytes() int64 { return 0 }
 
-// awayForDrop cuts a broker off until another has dropped events that it has never seen.
+// awayForDrop disconnects a broker, and reconnects it once another broker has archived and deleted events that the
+// disconnected one never received.
 func (r *Run) awayForDrop(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	has := r.cluster.index(b)
@@ -147,7 +151,7 @@ func (r *Run) awayForDrop(ctx context.Context, d *dice) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for r.cluster.whoDropped(has) == "" && ctx.Err() == nil {
-		r.setLinks(network.LinkState{Cut: true}, ways...) // again, because other faults heal links
+		r.setLinks(network.LinkState{Cut: true}, ways...) // Cut the links in every round, because other faults may have restored them.
 		_ = network.Sleep(ctx, 200*time.Millisecond)
 	}
 
@@ -165,8 +169,9 @@ func (c *Cluster) whoDropped(index uint64) statement.BrokerName {
 	return ""
 }
 
-// oversleep tests hosts that stay offline for too long. It disconnects a copy of a host, waits until a broker has
-// dropped the next event that the copy needs, and reconnects it to that broker. It repeats this until ctx ends.
+// oversleep simulates a host that stays offline until the events it has missed are archived. It disconnects a clone of
+// the host, waits until some broker has deleted the first missed event, and reconnects the clone to that broker. It
+// repeats this until ctx ends.
 func (r *Run) oversleep(ctx context.Context, like *host) {
 	for step := r.number << 20; ; step++ {
 		d := newDice(r.Seed, streamSleep+like.number, step)

@@ -45,8 +45,8 @@ var faults = []fault{
 	{"disk replaced", 3, (*Run).replaceDisk},
 }
 
-// dice is the random source for one step of a run. It depends only on the seed, stream and step, and not on earlier
-// draws.
+// dice is the random number generator for one step of a run. Each step gets its own from newDice, so its numbers do not
+// depend on how many were drawn in earlier steps.
 type dice struct{ *randv2.Rand }
 
 // Stream numbers for newDice, which give each activity its own sequence of random numbers. The goroutines that inject
@@ -60,7 +60,7 @@ const (
 	streamArchive = 1500
 	streamBursts  = 1600
 	streamReports = 2000 // each host adds its own number to this
-	streamSleep   = 4000 // each host adds its own number to this
+	streamSleep   = 4000 // for oversleep; each host uses streamSleep + host.number
 )
 
 func newDice(seed, stream, step uint64) *dice {
@@ -153,7 +153,8 @@ func (r *Run) restart(ctx context.Context) {
 	}
 }
 
-// start starts a broker that is down. If its disk does not open, the run fails, just as it would for lost data.
+// start starts a broker that is down. If the broker cannot open its data directory, that counts as data loss and fails
+// the run.
 func (r *Run) start(b *Broker) {
 	b.mu.Lock()
 	stays := b.idleNow || b.diskLost || b.running != nil
@@ -356,9 +357,11 @@ func (r *Run) diskFull(ctx context.Context, d *dice) {
 	b.setDiskFaults(diskFaults{})
 }
 
-// clockJump makes one broker's clock wrong for a while. If that broker is the leader, it may log events with future
-// timestamps, and the cluster accepts no writes until that time. So afterwards all clocks are advanced to the log's
-// time. A real operator would do the same, or restore from a backup.
+// clockJump makes one broker's clock wrong for a while.
+//
+// If that broker is the leader, it may log events with timestamps in the future, and the cluster then accepts no writes
+// until that time has come. So clockJump ends by advancing all clocks to the newest event's time. A real operator would
+// do the same, or restore from a backup.
 func (r *Run) clockJump(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	by := []statement.Seconds{-3600, -3600, -30, 3, 4, 30, 3600}[d.IntN(7)]
@@ -388,7 +391,7 @@ func (r *Run) setClock(b *Broker, ahead statement.Seconds) {
 	r.history.clock(behind, most)
 }
 
-// catchUp advances the simulation's true time to the log's time, if the log is ahead.
+// catchUp advances all simulated clocks to the newest event's timestamp, if that lies in the future.
 func (r *Run) catchUp() {
 	var latest statement.Time
 	for _, name := range r.cluster.Names {
@@ -410,12 +413,13 @@ func (r *Run) setClocks(to statement.Time, why string) {
 	}
 }
 
-// settleClocks keeps advancing the clocks to the log's time, until the simulated operators have finished their
-// procedures.
+// settleClocks waits for the simulated operators to finish their work. Meanwhile it keeps advancing the clocks to the
+// newest event's timestamp.
 //
-// If the cluster stays unavailable, it advances the clocks further, to the latest time that any clock has shown. The
-// only broker that can win an election may hold an uncommitted entry with that timestamp, and the others refuse an
-// entry from the future. Real operators would do the same, or wait.
+// If the cluster stays unavailable, it advances the clocks further, to the latest time that any clock has ever shown.
+// The reason is that the only broker able to win an election may hold an uncommitted entry with that timestamp. The
+// other brokers refuse the entry for as long as it lies in the future. Real operators would also advance the clocks, or
+// wait.
 func (r *Run) settleClocks() {
 	done := make(chan struct{})
 	go func() {
@@ -426,7 +430,9 @@ func (r *Run) settleClocks() {
 	silent := time.Duration(0)
 	for over := false; !over; {
 		time.Sleep(operatorTimeout / 5)
-		r.startAll() // Start brokers again in every round, because one that was still shutting down earlier was taken to be running.
+		// Try to start the brokers in every round. An earlier round may have skipped a broker that was still shutting
+		// down.
+		r.startAll()
 		r.catchUp()
 
 		leader := r.cluster.leaderOfMost()

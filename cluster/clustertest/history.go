@@ -39,7 +39,7 @@ type Op struct {
 	Body   statement.Body   // the signed message's body; nil for reads and hosts' operations
 	Call   int64
 	Return int64          // 0 if the outcome is unknown
-	Lo, Hi statement.Time // bounds on the deciding broker's clock
+	Lo, Hi statement.Time // the earliest and latest time that the broker's clock could have shown during the operation
 	Answer result
 	Resent bool // an earlier attempt got no answer
 }
@@ -88,7 +88,7 @@ type stateRead struct {
 	index        uint64
 	now          statement.Time
 	digest       statement.Hash
-	acknowledged uint64 // the highest event index acknowledged before the read began, plus one
+	acknowledged uint64 // the read must see at least this many events, as they were acknowledged before it began
 }
 
 // String describes the read in one line.
@@ -106,7 +106,7 @@ type History struct {
 
 	cluster *Cluster
 	clocks  []clockChange
-	peak    statement.Time // the latest time that any broker's clock showed before the last clock change
+	peak    statement.Time // the highest time that any broker's clock has shown; updated when a clock is changed
 }
 
 // clockChange records the range of the brokers' clock errors from a given time on.
@@ -153,8 +153,8 @@ func (h *History) clock(behind, ahead statement.Seconds) {
 	h.clocks = append(h.clocks, clockChange{now, behind, ahead})
 }
 
-// bounds returns the earliest and latest times that a broker could have used for a decision made between from and to.
-// The caller holds mu.
+// bounds takes an interval of true time, and widens it by the errors of the brokers' clocks. The results are the
+// earliest and latest timestamps that a broker could have used during the interval. The caller holds mu.
 func (h *History) bounds(from, to statement.Time) (statement.Time, statement.Time) {
 	behind := statement.Seconds(0)
 	ahead := statement.Seconds(0)
@@ -168,7 +168,8 @@ func (h *History) bounds(from, to statement.Time) (statement.Time, statement.Tim
 	return from.Add(behind), max(h.peak, to.Add(ahead))
 }
 
-// close sets the time bounds of the operations that never got a response.
+// close completes the operations that never got a response. They may have taken effect at any time until now, so it
+// sets Op.Lo and Op.Hi to cover that period.
 func (h *History) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

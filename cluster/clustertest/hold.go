@@ -14,8 +14,8 @@ type hold struct {
 	released chan struct{}
 }
 
-// HoldWrite makes a broker's next write at a point wait until release is called, or its process ends. Later writes
-// pass. The channel is closed when the write is waiting.
+// HoldWrite pauses a broker's next disk write of the given kind, until release is called or the broker's process ends.
+// Later writes are not affected. The channel "reached" is closed once the write is paused.
 func (c *Cluster) HoldWrite(name statement.BrokerName, at cluster.Point) (reached <-chan struct{}, release func()) {
 	b := c.brokers[name]
 	h := &hold{at, make(chan struct{}), make(chan struct{})}

@@ -43,7 +43,7 @@ type host struct {
 type start struct {
 	host statement.HostName
 	stem broker.Stem
-	at   statement.Time // by the host's clock
+	at   statement.Time // when the host allowed it, by the host's clock
 }
 
 func (r *Run) machine(name statement.HostName, tier string, seed uint64) *host {
@@ -202,7 +202,8 @@ func (h *host) addDossier(d broker.Dossier, opening bool, called int64, from sta
 	}
 }
 
-// recordListed adds to the history that a broker sent a grant at the start of a stream.
+// recordListed records in the test's history that a broker included a grant in the initial list that it sent to this
+// host.
 func (h *host) recordListed(d broker.Dossier, called int64, from statement.Time) {
 	body, ok := h.run.requestOf(d.Request.Hash())
 	switch {
@@ -271,8 +272,8 @@ func (h *host) login() {
 
 	d := h.dossiers[stem]
 	if body, ok := h.run.requestOf(d.Request.Hash()); ok {
-		// Record the login in the history only if the grant is from the current epoch. A host keeps accepting older
-		// grants until it learns of the restore.
+		// Add the login to the history only if the grant was requested since the last restore. Logins under older
+		// grants are legitimate too, because a host accepts those until it learns of the restore.
 		op := &Op{Who: string(h.machine.Name), Action: ActionStart, Target: targetOf(body), About: d.Request.Hash()}
 		h.run.history.begin(op)
 		h.run.history.end(op, result{})

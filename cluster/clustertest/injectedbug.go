@@ -68,7 +68,7 @@ func (doneFuture) Error() error { return nil }
 func evolveWithoutEnds(state *fsm.State, e event.Event) {
 	switch e.(type) {
 	case *event.GrantReturned, *event.GrantRevoked:
-		e = &event.PolicyForked{Header: e.Head()} // substitute a harmless event: a fork at revision 0 changes nothing
+		e = &event.PolicyForked{Header: e.Head()} // Apply a no-op event instead. A PolicyForked event for revision 0 has no effect.
 	}
 	fsm.Evolve(state, e)
 }
@@ -81,7 +81,8 @@ func evolveWithRefusedArchives(state *fsm.State, e event.Event) {
 	fsm.Evolve(state, e)
 }
 
-// withFastHeartbeats gives raft a transport that calls raft's heartbeat handler, as raft's own transport does.
+// withFastHeartbeats injects the FastHeartbeats bug. It wraps the transport so that heartbeats bypass raft's main loop,
+// as they do with the raft library's own transport.
 func withFastHeartbeats(next cluster.NewRaft) cluster.NewRaft {
 	return func(config *raft.Config, machine raft.FSM, log raft.LogStore, values raft.StableStore,
 		snapshots raft.SnapshotStore, wire raft.Transport) (*raft.Raft, error) {

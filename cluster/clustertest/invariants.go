@@ -23,7 +23,8 @@ type invariants struct {
 	before  map[position]uint64 // the term of each entry's predecessor
 }
 
-// position names an entry: raft promises that it has the same content and the same predecessor in every log.
+// position identifies a raft entry by its index and term. Raft guarantees that entries at the same position have the
+// same content and the same predecessor, on every broker.
 type position struct{ index, term uint64 }
 
 // content identifies the contents of a raft entry. It includes the time of appending, because empty entries from two
@@ -40,7 +41,8 @@ func newInvariants(fail func(string, ...any)) *invariants {
 	return v
 }
 
-// reset forgets everything, because terms and indexes start again after a restore.
+// reset forgets all recorded terms, leaders and entries. It is called for a restore from backup, after which raft's
+// terms and indexes start over.
 func (v *invariants) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -50,7 +52,8 @@ func (v *invariants) reset() {
 	v.before = map[position]uint64{}
 }
 
-// checkInvariants calls check under the invariants' lock, unless the process is dead.
+// checkInvariants locks the cluster's record of raft invariants and passes it to the callback. It does nothing if this
+// process has been killed.
 func (l *process) checkInvariants(check func(*invariants)) {
 	v := l.broker.cluster.invariants
 	v.mu.Lock()
@@ -88,8 +91,8 @@ func (l *process) newCheckedRaft(config *raft.Config, machine raft.FSM, log raft
 	return r, err
 }
 
-// checkedValues checks that the term on disk never decreases. This also catches a term that was lost in a restart,
-// because at startup raft writes back the term that it has read.
+// checkedValues wraps raft's stable store, and fails the test if a broker writes a lower term than it wrote before.
+// This also detects a term that was lost in a crash, because at startup raft reads the term and writes it back.
 type checkedValues struct {
 	raft.StableStore
 	process *process
@@ -102,8 +105,8 @@ func (s checkedValues) SetUint64(key []byte, term uint64) error {
 		return err
 	}
 	if stored, err := s.GetUint64(key); err != nil || stored != term {
-		// The write really failed, so there is nothing to check. storage.FailStopValues hides that error from raft and
-		// stops the broker.
+		// The write failed although it returned nil, because storage.FailStopValues hides this error from raft and
+		// stops the broker. No new term was stored, so there is nothing to check.
 		return nil
 	}
 
@@ -126,7 +129,8 @@ type checkedLog struct {
 // StoreLog stores one entry.
 func (s checkedLog) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs stores entries, and compares each and its predecessor with what any broker stored at its position.
+// StoreLogs stores entries and checks raft's log matching property. If any broker has stored an entry with the same
+// index and term, the contents and the preceding entry's term must be the same too.
 func (s checkedLog) StoreLogs(entries []*raft.Log) error {
 	if err := s.LogStore.StoreLogs(entries); err != nil {
 		return err

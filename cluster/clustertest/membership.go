@@ -49,9 +49,11 @@ func (r *Run) submitUntilTaken(ctx context.Context, proof statement.Proof) error
 	}
 }
 
-// changeMember submits an operator's membership change, and signs it again if it is refused for its timestamp: it may
-// have expired on the way, or be in the future for a broker whose clock is behind. It bypasses the server's check that
-// the cluster can tolerate the change, so risky changes are tested too.
+// changeMember adds or removes a broker as an operator. It bypasses the API server's check that the cluster can
+// tolerate the change, so that risky changes are tested too.
+//
+// If the message is refused because of its timestamp, changeMember signs a new one. The first may have expired on the
+// way, or have seemed to come from the future to a broker with a slow clock.
 func (r *Run) changeMember(what statement.ClusterChange, b *Broker, disk statement.Disk, watching bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), memberTimeout)
 	defer cancel()
@@ -96,7 +98,8 @@ func (r *Run) propose(ctx context.Context, proof statement.Proof) error {
 	}
 }
 
-// newEmptyDisk gives a broker an empty disk, as quarantine and join do.
+// newEmptyDisk gives a broker an empty data directory, as `pim-brokerd quarantine` followed by `pim-brokerd join`
+// would.
 func (r *Run) newEmptyDisk(b *Broker) error {
 	dir := r.cluster.newDir(b.Name)
 	disk, err := storage.Join(storage.Options{Name: b.Name, Dir: dir, Now: b.now, Log: io.Discard},
@@ -152,7 +155,7 @@ func (r *Run) removeBroker(b *Broker) error {
 
 	ctx, cancel := context.WithTimeout(context.Background(), memberTimeout)
 	defer cancel()
-	for !r.released(b) && !r.canLose(b) { // keep the broker running while its vote is needed
+	for !r.released(b) && !r.canLose(b) { // Keep the removed broker running for as long as the others need its vote for a majority.
 		if network.Sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("%s, removed, is still a member after %s", b.Name, memberTimeout)
 		}
@@ -224,8 +227,8 @@ func majority(votes []transport.Seat, there func(transport.Seat) bool) bool {
 func (r *Run) replaceDisk(_ context.Context, d *dice) {
 	b := r.anyBroker(d)
 	r.operate(func() error {
-		// B may already have been removed (idle). anyBroker can still pick it while the others regard it as their
-		// leader.
+		// Skip a broker that the cluster cannot afford to lose, or that is already removed (idle). anyBroker can return
+		// a removed broker if the others still regard it as their leader.
 		if b.idle() || !r.canLose(b) {
 			return nil
 		}
@@ -259,8 +262,8 @@ func (r *Run) diskFails(_ context.Context, d *dice) {
 
 func (r *Run) failDisk(b *Broker, long time.Duration, failure diskFaults) {
 	r.operate(func() error {
-		// B may already have been removed (idle). anyBroker can still pick it while the others regard it as their
-		// leader.
+		// Skip a broker that the cluster cannot afford to lose, or that is already removed (idle). anyBroker can return
+		// a removed broker if the others still regard it as their leader.
 		if b.idle() || !r.canLose(b) {
 			return nil
 		}
@@ -286,7 +289,7 @@ func (r *Run) failDisk(b *Broker, long time.Duration, failure diskFaults) {
 			r.note("%s: %v", b.Name, err)
 			return r.rejoin(b)
 		}
-		return err // nil if a different fault had stopped the broker
+		return err // the restart succeeds if the broker was stopped by another fault, and not by the I/O errors
 	})
 }
 

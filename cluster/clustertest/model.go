@@ -21,7 +21,8 @@ const (
 	operator = statement.Person("dave")
 )
 
-// rules are the oracle's access rules, against which a run is checked. They are not read from a policy.
+// rules are the access rules of package oracle, the reference model that the brokers' answers are compared with. They
+// are written in Go, and not read from the brokers' policy.
 var rules = oracle.Policies{oracle.Lab()}
 
 // firstAnswer is the answer that a signed message got when it was first decided.
@@ -31,8 +32,8 @@ type firstAnswer struct {
 	lo    statement.Time
 }
 
-// modelState is the model's state for all requests with the same target. It is immutable, so each step creates a new
-// one.
+// modelState is the model's state for all requests that have the same user, role and hosts. It is immutable, so each
+// step creates a new modelState.
 type modelState struct {
 	requests map[statement.Hash]oracle.Request
 	firsts   map[statement.Hash]firstAnswer
@@ -55,12 +56,14 @@ func newModelState(requests map[statement.Hash]oracle.Request, firsts map[statem
 	return &modelState{requests, firsts, last, b.String()}
 }
 
-// keyOf returns a key that differs for any two request states that could behave differently later.
+// keyOf summarises a request's state as a string, for comparing model states. It includes everything that can affect
+// the request's later behaviour.
 func keyOf(r oracle.Request) string {
 	return fmt.Sprint(r.State, r.Decided, r.Approvals, r.Window(), r.GrantEnded)
 }
 
-// model returns the specification against which the history of one target is checked.
+// model returns the specification for porcupine, the linearizability checker. It describes the requests that have the
+// same user, role and hosts.
 func model() porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{newModelState(nil, nil, 0)} },
@@ -78,13 +81,14 @@ func model() porcupine.Model {
 	return m.ToModel()
 }
 
-// operations converts ops for porcupine. A write without a response may take effect at any later time, or never.
+// operations converts ops for porcupine, the linearizability checker. A write that got no response is given an infinite
+// end time, because it may take effect at any later time, or never.
 func operations(ops []*Op) []porcupine.Operation {
 	var all []porcupine.Operation
 	for _, op := range ops {
 		back := op.Return
 		if back == 0 && op.Body == nil {
-			continue // an unanswered read constrains nothing
+			continue // a read that got no response tells us nothing about the state
 		}
 		if back == 0 {
 			back = math.MaxInt64
@@ -111,8 +115,8 @@ func (w *modelState) step(op *Op) []*modelState {
 	}
 
 	if op.Resent && op.Return != 0 && op.Answer.kind == broker.Expired && op.Hi > op.Body.Header().Created+kept {
-		// Treat the outcome as unknown. This retry came so late that the brokers may have forgotten their first answer,
-		// so "expired" does not rule out that an earlier attempt succeeded.
+		// The message was resent so late that the brokers may have forgotten the first attempt. They would then answer
+		// "expired" even if that attempt had succeeded, so treat the outcome as unknown.
 		unknown := *op
 		unknown.Return = 0
 		return w.step(&unknown)
@@ -133,7 +137,8 @@ func (w *modelState) step(op *Op) []*modelState {
 	return next
 }
 
-// repeat checks that a repeated message gets the same answer as it did the first time.
+// repeat is like step, for a signed message that the brokers have already handled. They must answer as they did the
+// first time, unless they may have forgotten it.
 func (w *modelState) repeat(op *Op, before firstAnswer) []*modelState {
 	switch {
 	case op.Return == 0 || op.Hi > before.lo+kept:
@@ -236,8 +241,9 @@ func (w *modelState) outcomes(op *Op) []outcome {
 	return may
 }
 
-// moments returns the clock values at which the model evaluates an operation. The result changes only at deadlines, so
-// it is enough to try the bounds op.Lo and op.Hi, and the seconds just before and after each deadline between them.
+// moments returns the times at which the model should try an operation, whose exact time is only known to lie between
+// op.Lo and op.Hi. The result can change only at a deadline, such as a request's expiry. So it is enough to try those
+// two bounds, and the second before and after each deadline in between.
 func (w *modelState) moments(op *Op) []int64 {
 	lo := int64(op.Lo)
 	hi := int64(op.Hi)
@@ -261,11 +267,12 @@ func (w *modelState) moments(op *Op) []int64 {
 	return slices.Compact(all)
 }
 
-// decide asks the oracle for the request's next state, or for the reasons to refuse the operation.
+// decide applies an operation to the reference model (package oracle). It returns the request's next state, or the
+// reasons why a broker should refuse the operation.
 func (w *modelState) decide(op *Op, now int64) (oracle.Request, []oracle.Kind) {
 	if body, asks := op.Body.(statement.Request); asks {
 		ask := oracle.TermsOf(body)
-		ask.Revision = 1 // all revisions have the same roles
+		ask.Revision = 1 // any revision will do, because the roles are the same in all of them
 		return rules.File(ask, slices.Collect(maps.Values(w.requests)), now, event.Rules)
 	}
 
@@ -315,9 +322,11 @@ func ended(r oracle.Request) broker.EndedHow {
 	return ""
 }
 
-// mayShowEnd reports whether a broker's answer agrees with the model on how a request ended. A scheduled request that
-// missed its window may or may not be shown as revoked. Brokers revoke it at their next Tick command, and the model
-// does not know when that happens.
+// mayShowEnd reports whether a broker's answer agrees with the model on how a request ended.
+//
+// Two answers are allowed for a scheduled request that was still pending when its window passed: revoked, or not ended.
+// Brokers revoke such a request in their next periodic check (the Tick command), and the model does not know when that
+// runs.
 func mayShowEnd(r oracle.Request, op *Op) bool {
 	missedWindow := r.State == oracle.Pending && r.Deadline() < min(r.Expires, int64(op.Hi))
 	return op.Answer.ended == ended(r) || (missedWindow && op.Answer.ended == broker.EndedByRevoke)
@@ -335,7 +344,7 @@ func (w *modelState) shows(op *Op) bool {
 	case ActionList:
 		return filed && r.State == oracle.Approved && ended(r) == op.Answer.ended
 	case ActionHear:
-		if r.State == oracle.RequestDenied { // hosts are told of a denial as a withdrawal
+		if r.State == oracle.RequestDenied { // brokers report a denied request to hosts as withdrawn
 			return op.Answer.ended == broker.EndedByWithdraw
 		}
 		return filed && mayShowEnd(r, op)

@@ -87,7 +87,8 @@ func (l *process) Carryover(ctx context.Context, from statement.BrokerName) (dat
 	return data, proof, err
 }
 
-// carryoverTimeout is how long pim-brokerd waits until another broker begins to answer.
+// carryoverTimeout limits a simulated download of an archive snapshot. The real pim-brokerd waits this long for the
+// response to begin.
 const carryoverTimeout = 3 * time.Second
 
 // ask simulates a remote call: it runs the callback with the other broker's process, adding the network delay in both

@@ -253,8 +253,8 @@ func (c *client) key(s ssh.Signer) statement.Key {
 	return key
 }
 
-// file sends the same signed message to one broker after another until one answers. After fileTimeout, it leaves the
-// message for settle to send again once the cluster has healed.
+// file sends a signed message to one broker after another, until one answers. If none does within fileTimeout, the
+// message is saved, and Run.settle resends it after the faults have ended.
 func (c *client) file(ctx context.Context, op *Op, proof statement.Proof) {
 	op.Proof = proof.Hash()
 	op.Call = 0

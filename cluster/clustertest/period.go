@@ -11,17 +11,19 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// archive is the simulated operator's copy of one epoch's audit log. It has an archive snapshot for every position up
-// to which the log could be archived. It builds these snapshots in one pass over all events, unlike a broker, which
-// builds each snapshot from the previous one.
+// archive is the simulated operator's copy of the audit log. A restore from backup starts a new copy.
+//
+// It holds the expected archive snapshot for each event count at which the log could be archived. These are built in
+// one pass over all events, whereas a broker builds each snapshot from the previous one.
 type archive struct {
 	leaves  [][]byte
 	builder *carryover.Builder
 	periods []*carryover.Carryover // the archive snapshots, in order of increasing event count
-	filed   uint64                 // the size in the last correct archive message that the brokers accepted
+	filed   uint64                 // how many events the operator has so far truthfully and successfully declared archived
 }
 
-// add appends events to the archive, and builds an archive snapshot at each new position where one is possible.
+// add appends events to the archive. At every multiple of statement.ArchiveStep events, it also builds an archive
+// snapshot, unless that could split the events of one command.
 func (a *archive) add(leaves [][]byte) (err error) {
 	if a.builder == nil {
 		a.builder, err = carryover.NewBuilder(nil)
@@ -51,7 +53,8 @@ func (a *archive) addBundle() error {
 	return err
 }
 
-// namedBy returns the archive snapshot that an operator's message describes correctly, or nil.
+// namedBy returns the archive snapshot that matches a signed statement.Archive message. It returns nil if the message
+// is false or not from the operator.
 func (a *archive) namedBy(proof statement.Proof) *carryover.Carryover {
 	var body statement.Archive
 	if statement.DecodeStrict(proof.Payload, &body) != nil || body.Person != operator {
@@ -63,13 +66,15 @@ func (a *archive) namedBy(proof statement.Proof) *carryover.Carryover {
 	return nil
 }
 
-// closing is a correct archive message in the audit log, with the time at which it was logged.
+// closing records that the operator truthfully declared some events archived. It holds their archive snapshot, and the
+// time at which the operator's message was logged.
 type closing struct {
 	period *carryover.Carryover
 	at     statement.Time
 }
 
-// closingsIn returns the correct archive messages among the given events.
+// closingsIn searches events for the messages in which the operator declared events archived, and leaves out the false
+// ones.
 func (a *archive) closingsIn(leaves [][]byte) (found []closing) {
 	for _, leaf := range leaves {
 		if !event.MayBeKind(leaf, "RecordArchived") {
@@ -91,7 +96,8 @@ func (r *Run) closePeriods(ctx context.Context) {
 			return
 		}
 		if l := r.anyBroker(d).process(); l != nil {
-			leaves, _, _ := l.node.Events(uint64(len(r.archive.leaves)), 1<<20) // none from a broker that is stopping
+			// Ignore the error. A broker that is shutting down simply returns no events.
+			leaves, _, _ := l.node.Events(uint64(len(r.archive.leaves)), 1<<20)
 			if err := r.archive.add(leaves); err != nil {
 				r.cluster.fail("the events of %s cannot be archived: %v", l.broker.Name, err)
 				return
@@ -104,8 +110,8 @@ func (r *Run) closePeriods(ctx context.Context) {
 	}
 }
 
-// lies are ways to falsify an archive message. The state machine can detect only the last, a signer who is not an
-// operator.
+// lies are ways to falsify the message that declares events archived. The state machine can detect only the last one,
+// in which the signer is not an operator.
 var lies = []func(*statement.Archive){
 	func(a *statement.Archive) { a.Carryover[0] ^= 1 },
 	func(a *statement.Archive) { a.Root[0] ^= 1 },
@@ -114,7 +120,8 @@ var lies = []func(*statement.Archive){
 	func(a *statement.Archive) { a.Person = "frank" },
 }
 
-// closePeriod submits an archive message for a period. The message may be deliberately false, or too early.
+// closePeriod submits the operator's message which declares that the events covered by a snapshot are archived. To test
+// the brokers, the message is sometimes false, or sent before the events are old enough.
 func (r *Run) closePeriod(ctx context.Context, d *dice, period *carryover.Carryover) {
 	body := period.Statement((&client{run: r, person: operator}).head(statement.KindArchive))
 	isTrue := d.IntN(4) > 0

@@ -39,7 +39,7 @@ func (r *Run) restore() error {
 	r.cluster.invariants.reset()
 	// Wait, because a message signed in the same second as the restore would be treated as predating it.
 	time.Sleep(3 * time.Second)
-	for _, name := range r.cluster.Names { // the policy lists all of them
+	for _, name := range r.cluster.Names { // restore the spare broker too, because the restored policy lists every broker
 		b := r.cluster.brokers[name]
 		dir := r.cluster.newDir(name)
 		config := storage.Options{Name: name, Dir: dir, Now: b.now, Log: io.Discard}
@@ -67,9 +67,9 @@ func (r *Run) restore() error {
 	return r.waitForAnswers()
 }
 
-// carryoverOfBackup adds the restored events to the new epoch's archive. It then picks a random archive snapshot for
-// the backup to start from, among those that an operator signed in the restored log. It returns nil for a backup that
-// starts at the first event.
+// carryoverOfBackup chooses where the backup begins. It returns a random archive snapshot that the operator signed in
+// the restored audit log, or nil if the backup begins with the very first event. It also fills the new r.archive with
+// the restored events.
 func (r *Run) carryoverOfBackup(d *dice) (*carryover.Carryover, error) {
 	if r.options.Keep <= 0 {
 		return nil, nil
@@ -102,8 +102,8 @@ func (r *Run) waitForAnswers() error {
 	return nil
 }
 
-// backup picks the events to restore: the whole audit log, or a prefix that ends after the policy has listed all
-// brokers.
+// backup chooses the events to restore: either the whole audit log, or a prefix that simulates an older backup. A
+// prefix always includes the policy revision that lists all brokers.
 func (r *Run) backup(d *dice) [][]byte {
 	leaves := r.final[0].leaves
 	whole := d.IntN(2) == 0

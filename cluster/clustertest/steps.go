@@ -53,7 +53,7 @@ func (c *Cluster) end(t *testing.T) {
 	}
 }
 
-// Node is a broker's node, or nil when the broker does not run.
+// Node returns the named broker's cluster.Node, or nil if the broker is not running.
 func (c *Cluster) Node(name statement.BrokerName) *cluster.Node {
 	if l := c.brokers[name].process(); l != nil {
 		return l.node
@@ -187,7 +187,8 @@ func (c *Cluster) Ready(names ...statement.BrokerName) {
 	}
 }
 
-// Leader waits until a broker that is not cut off leads.
+// Leader waits until there is a leader, and returns its name. It ignores a broker that the test has isolated from the
+// network.
 func (c *Cluster) Leader() (leader statement.BrokerName) {
 	c.Deployment.T.Helper()
 	c.WaitFor("a leader", func() bool {
@@ -228,7 +229,8 @@ func (c *Cluster) proposeAt(at statement.BrokerName, proof statement.Proof) erro
 	return err
 }
 
-// File logs one event through the given broker. If the outcome is unknown, it submits another request, as a user would.
+// File adds an event to the audit log, by submitting a dummy request to the given broker. If the outcome is unknown, it
+// tries again with a new request, as a user would.
 func (c *Cluster) File(at statement.BrokerName) {
 	c.Deployment.T.Helper()
 	c.WaitFor("an event at "+string(at), func() bool {
@@ -260,7 +262,8 @@ func (c *Cluster) Decide(proof statement.Proof) {
 	}
 }
 
-// ListInPolicy logs one filler event, and then publishes a policy revision that lists the named broker.
+// ListInPolicy publishes a policy revision that adds the named broker. Before that, it adds one dummy event to the
+// audit log.
 func (c *Cluster) ListInPolicy(name statement.BrokerName) {
 	c.Deployment.T.Helper()
 	c.FileAnywhere()

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// This file generates filler events, so that runs with an archive fill whole bundles. The model ignores them.
+// This file generates dummy events. Events can only be archived in bundles of 256, so runs that test archiving need
+// many of them. The linearizability check ignores these events.
 
 // bursts makes many events now and then, until ctx ends.
 func (r *Run) bursts(ctx context.Context) {
@@ -43,7 +44,8 @@ func (r *Run) burst(ctx context.Context, events int) {
 	asking.Wait()
 }
 
-// reports sends batches until ctx ends, and notes those that were answered.
+// reports sends batches of host reports at random intervals until ctx ends, and records which batches the brokers
+// accepted.
 func (h *host) reports(ctx context.Context) {
 	r := h.run
 	for {

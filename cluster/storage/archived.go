@@ -15,9 +15,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// carryoverPrefix starts the name of the archive snapshot's file in EventsDir. The name ends with the number of
-// archived events, as in carryover-512. The file holds the snapshot, followed by an index of the events that are
-// included in it: one checksummed keptRow per event, in order.
+// carryoverPrefix is the start of the archive snapshot's file name in EventsDir. The rest is the number of archived
+// events, as in carryover-512.
+//
+// The snapshot contains full copies of a few archived events. To find those, the file has an index after the snapshot:
+// one keptRow with a checksum for each event, in order.
 const carryoverPrefix = "carryover-"
 
 // archived describes the archive snapshot's file, and is stored in events.db. The zero value means that nothing is
@@ -27,7 +29,7 @@ type archived struct {
 	Sum   statement.Hash // running checksum of the archived events
 	Bytes int64          // length of the archive snapshot
 	Hash  statement.Hash // hash of the archive snapshot
-	Kept  int64          // number of keptRows after the snapshot
+	Kept  int64          // number of entries in the index (see keptRow) that follows the snapshot in its file
 }
 
 // keptRow is one entry in the index of an archive snapshot's file. The snapshot includes some archived events in full,
@@ -83,7 +85,8 @@ func (l *EventLog) First() uint64 {
 	return l.archived.Size
 }
 
-// Carryover reads and verifies the archive snapshot. It is nil if no events are archived.
+// Carryover reads and verifies the archive snapshot, which holds the state after the archived events. It returns nil if
+// no events are archived.
 func (l *EventLog) Carryover() (*carryover.Carryover, error) {
 	c, err := l.readCarryover()
 	return c, l.noting(err)
@@ -117,7 +120,8 @@ func (l *EventLog) openCarryover() (a archived, file sealedFile, err error) {
 	return a, file, err
 }
 
-// readKept looks up an archived event among those that the archive snapshot keeps, by binary search.
+// readKept reads an archived event, if it is one of the few that were copied into the archive snapshot. It finds the
+// event by binary search in the file's index.
 func (l *EventLog) readKept(index uint64) ([][]byte, error) {
 	a, file, err := l.openCarryover()
 	if err != nil {
@@ -156,8 +160,8 @@ func (r keptRow) read(file sealedFile) ([][]byte, error) {
 	return [][]byte{leaf}, nil
 }
 
-// keptRows builds the index of the events that are included in an archive snapshot. It searches for them backwards,
-// because they are stored at the end of the snapshot.
+// keptRows builds the index that says where each event's copy is in an archive snapshot. The copies are at the end of
+// the snapshot, so it searches the snapshot's bytes from the end.
 func keptRows(c *carryover.Carryover) []byte {
 	rows := make([]byte, len(c.Kept())*keptRowBytes)
 	data := c.Bytes()
@@ -170,9 +174,11 @@ func keptRows(c *carryover.Carryover) []byte {
 	return rows
 }
 
-// Drop stores an archive snapshot durably, and then deletes the events that it covers. If the log is shorter than the
-// snapshot, it continues from the snapshot's end. A snapshot that ends at or before First changes nothing. The caller
-// must have verified the snapshot against an operator's signed message.
+// Drop durably stores an archive snapshot, and then deletes the events that the snapshot covers. If it covers more
+// events than the log has, the log skips ahead, so that the next event follows the snapshot. If it covers only events
+// that are already deleted, Drop does nothing.
+//
+// The caller must have verified that an operator signed the snapshot.
 func (l *EventLog) Drop(c *carryover.Carryover) error {
 	l.compacting.Lock()
 	defer l.compacting.Unlock()

@@ -23,13 +23,16 @@ import (
 // foundingKey is the raft.db key for the policy revisions with which this broker was bootstrapped.
 var foundingKey = []byte("pim-founding")
 
-// Founding holds the policy revisions with which a cluster starts. The brokers that the newest revision lists are the
-// first voters. Until the raft log contains a policy, only their keys are accepted on raft connections.
+// Founding describes how a cluster was created, either as a new cluster or by a restore from backup. It holds the
+// policy revisions with which the cluster starts.
+//
+// The brokers in the newest of these revisions are the first voters. Until the raft log contains a policy, only those
+// brokers' keys are accepted on raft connections.
 type Founding struct {
 	Chain   policy.Chain
-	Origin  statement.Hash   // identifies the cluster: the hash of the initial revisions, or of Restore
+	Origin  statement.Hash   // the cluster's ID: the hash of the initial policy revisions, or of the restore message
 	Restore *statement.Proof // the signed message that this disk was restored with, or nil
-	Epoch   uint64           // the epoch that the restore began, or 0
+	Epoch   uint64           // the number of that restore (statement.Restore.Epoch), or 0 if there was none
 }
 
 func newFounding(proofs []statement.Proof) (Founding, error) {
@@ -44,8 +47,8 @@ func newFounding(proofs []statement.Proof) (Founding, error) {
 	return f, nil
 }
 
-// MayBeOrigin reports whether origin, a cluster's ID, could have come from bootstrapping with the first n revisions of
-// chain, for any n.
+// MayBeOrigin reports whether a cluster with the ID origin could have been bootstrapped from chain. The policy may have
+// gained revisions since, so every prefix of chain is tried.
 func MayBeOrigin(chain policy.Chain, origin statement.Hash) bool {
 	for possible := range origins(chain) {
 		if possible == origin {
@@ -95,8 +98,8 @@ func decodeFounding(data []byte) (Founding, error) {
 	return newFounding(proofs)
 }
 
-// voters returns the brokers of the newest revision. Raft uses their names as addresses, because a policy change can
-// move a broker.
+// voters returns raft's initial configuration, in which every broker in the newest revision votes. A broker's name
+// serves as its raft address, because a later policy can change its network address.
 func (f Founding) voters() raft.Configuration {
 	var all raft.Configuration
 	for _, name := range slices.Sorted(maps.Keys(f.Chain.Current().Brokers)) {

@@ -9,12 +9,13 @@ import (
 // Bounds of what CachedLog keeps.
 const (
 	cachedEntries  = 256
-	maxCachedEntry = 16 << 10 // bytes of data
+	maxCachedEntry = 16 << 10 // an entry with more bytes of data than this is not cached
 )
 
-// CachedLog caches the newest raft entries in memory, because each entry is read back about a dozen times. It must wrap
-// the underlying store directly, so that no deletion bypasses it. Unlike raft.LogCache, it returns the store's errors
-// unchanged, so callers can still recognise a full disk.
+// CachedLog caches the newest raft entries in memory, because each entry is read back about a dozen times. We do not
+// use raft.LogCache, because it alters the store's errors, and callers could no longer recognise a full disk.
+//
+// CachedLog must wrap the underlying store directly, so that it sees every deletion.
 type CachedLog struct {
 	raft.LogStore
 

@@ -11,12 +11,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A raft entry holds a command as JSON. If the command's payload has largePayload bytes or more, the payload may be
-// taken out of the JSON and appended in gzip format, which also avoids the overhead of base64. The compressed data
-// starts with a length prefix, like an event in a bundle of the audit log.
+// A raft entry holds a command as JSON. A signed payload of largePayload bytes or more may be stored separately: it is
+// left out of the JSON, and appended to the entry in gzip format. That also avoids the overhead of base64.
+//
+// Inside the gzip data, the payload is preceded by its length, as events are in the audit log's files.
 const (
 	largePayload = 4 << 10
-	lengthBytes  = 4 // size of the length prefix in that framing
+	lengthBytes  = 4 // size of the length field that precedes the payload in the gzip data
 )
 
 // EncodeEntry returns a command as the data of a raft entry.
@@ -33,15 +34,15 @@ func EncodeEntry(c fsm.Command) ([]byte, error) {
 	return tiles.Compress(data, largeLevel, payload), nil
 }
 
-// mayCompress reports whether a command's payload may be compressed. That applies only to hosts' reports, and only
-// under a rules version that guarantees that every broker can read them.
+// mayCompress reports whether a command's payload may be compressed. Only host reports are compressed. The rules
+// version must also be new enough to guarantee that every broker understands compressed entries.
 func mayCompress(c fsm.Command) bool {
 	return c.Kind == fsm.ReportHost && c.Rules >= feature.Compression
 }
 
-// EntryJSON returns the JSON of a raft entry's command, which may lack the payload.
+// EntryJSON returns the JSON part of a raft entry. If the command's payload was compressed, it is not in this part.
 func EntryJSON(data []byte) []byte {
-	text, _, _ := bytes.Cut(data, gzipMagic[:1]) // JSON never contains gzip's first byte
+	text, _, _ := bytes.Cut(data, gzipMagic[:1]) // Cut where the gzip data begins. Its first byte, 0x1f, cannot occur in JSON.
 	return text
 }
 

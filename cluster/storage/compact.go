@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// pruneMax decides how events are removed from events.db once they are in compressed files. Up to this many are
-	// deleted in place. For more, the database is rewritten, because bbolt never shrinks a file, and a long list of
-	// free pages would be written at every commit.
+	// pruneMax is the largest number of events that are deleted from events.db in place, after they were copied to
+	// compressed files. If there are more, the database is rewritten instead. bbolt never shrinks a file, so a large
+	// deletion would leave a long list of free pages, which bbolt writes again at every commit.
 	pruneMax = 4 * audit.Width
 	// removeMax is how many archived bundles are removed in one step.
 	removeMax = 1024
@@ -33,9 +33,10 @@ func (l *EventLog) NeedsCompaction() bool {
 	return !l.isCompact.Load() || l.tail+audit.Width <= l.Len()
 }
 
-// Compact does one short step of moving full bundles from events.db into compressed files. From the first call on,
-// large events are also compressed when they are appended. A crash or a full disk at any point loses nothing, and the
-// next call resumes the work.
+// Compact moves events from events.db into compressed files, in bundles of 256. Each call does only one short step of
+// that work. A crash or a full disk at any point loses nothing, and the next call resumes the work.
+//
+// The first call also makes Append compress large events from then on.
 func (l *EventLog) Compact() error {
 	l.compresses.Store(true)
 	l.compacting.Lock()
@@ -64,8 +65,8 @@ func (l *EventLog) compactStep() error {
 	return l.rewrite()
 }
 
-// commit runs the write callback as a transaction on events.db. On success, the change callback updates the matching
-// fields of l. The caller holds l.compacting.
+// commit updates events.db and the log's in-memory fields together. It runs write() in a transaction and, if that
+// succeeds, calls change() to update the fields. The caller holds l.compacting.
 func (l *EventLog) commit(write func(*bbolt.Tx) error, change func()) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -94,8 +95,8 @@ func (l *EventLog) firstKey(bucket []byte, atMost uint64) (first uint64, err err
 	return first, err
 }
 
-// prune deletes from events.db the events that have been sealed or archived, and their checksums. It keeps the last of
-// those checksums, because the hash chain of the remaining events starts from it.
+// prune deletes events from events.db once they are in a compressed file or archived. It also deletes their running
+// checksums, except for the last one, which is needed to verify the events that remain.
 func (l *EventLog) prune() error {
 	return l.update(func(tx *bbolt.Tx) error {
 		return errors.Join(deleteBefore(tx.Bucket(bucketEvents), l.tail), deleteBefore(tx.Bucket(bucketSums), l.tail-1))
@@ -140,8 +141,8 @@ func (l *EventLog) removeArchived() (isDone bool, err error) {
 // removeLeftovers removes unfinished files and outdated archive snapshots.
 func (l *EventLog) removeLeftovers() error {
 	dir := filepath.Join(l.dir, EventsDir)
-	// Listing the directory is cheap, because most bundles are in subdirectories. It has at most 2 000 names, plus one
-	// for every 256 million events.
+	// Listing the directory is cheap, because most event files are in subdirectories. The directory itself has at most
+	// 2 000 entries, plus one for every 256 million events.
 	listed, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return orNoRoom(err)

@@ -22,14 +22,14 @@ import (
 
 // The files in a broker's data directory.
 const (
-	idFile       = "disk"      // the random disk ID; written last, to mark the disk as complete
+	idFile       = "disk"      // holds the random disk ID; created last, so it shows that setup was completed
 	RaftFile     = "raft.db"   // raft's log and votes
 	EventsFile   = "events.db" // the newest events, and checksums of the older ones
-	EventsDir    = "events"    // sealed bundles and the archive snapshot; created when first needed
+	EventsDir    = "events"    // compressed files of older events, and the archive snapshot; created when first needed
 	SnapshotsDir = "snapshots" // made by raft's FileSnapshotStore
 
-	// damagedFile prevents any further start, and holds the reason. It is written when the broker finds damage that the
-	// checks at startup would miss.
+	// damagedFile marks the data as corrupt, and says why. While it exists, the broker refuses to start. It is created
+	// when a running broker finds corruption that the checks at startup would miss.
 	damagedFile = "damaged"
 )
 
@@ -57,12 +57,12 @@ var (
 	ErrEmpty = errors.New("not bootstrapped")
 	// ErrUsed means that the directory already holds broker data.
 	ErrUsed = errors.New("already bootstrapped")
-	// ErrDamaged means that parts of the directory are missing, altered or cut short, or come from another disk. A
-	// broker that went on could lose what was acknowledged, or vote twice.
+	// ErrDamaged means that files in the data directory are missing, altered or truncated, or come from another disk.
+	// The broker must not use such data, because it could lose acknowledged writes or vote twice in one raft term.
 	ErrDamaged = errors.New("the broker's data is damaged or was replaced")
 )
 
-// existingParts lists which of the directory's parts exist.
+// existingParts returns the names of the broker's data files and subdirectories that exist in dir.
 func existingParts(dir string) ([]string, error) {
 	var found []string
 	for _, name := range append(parts, EventsDir, damagedFile) {
@@ -112,7 +112,8 @@ func markDamaged(dir string, why error) {
 	_ = writeFile(filepath.Join(dir, damagedFile), []byte(why.Error()+"\n"))
 }
 
-// ReadID returns the id of a complete disk, after checking that every part is there.
+// ReadID returns the disk ID of a data directory. It fails if a required file is missing, or if the data was marked as
+// corrupt.
 func ReadID(dir string) (string, error) {
 	found, err := existingParts(dir)
 	if err != nil {
@@ -136,7 +137,7 @@ func ReadID(dir string) (string, error) {
 	return strings.TrimSuffix(string(mark), "\n"), nil
 }
 
-// OpenRaft opens raft.db; the caller closes it. Tests change its options.
+// OpenRaft opens raft.db, which the caller must close. The optional callback lets tests change bbolt's options.
 func OpenRaft(dir string, change func(*bbolt.Options)) (*raftboltdb.BoltStore, error) {
 	path := filepath.Join(dir, RaftFile)
 	options := &bbolt.Options{Timeout: openTimeout}

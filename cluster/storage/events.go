@@ -22,7 +22,7 @@ var (
 	bucketBundles = []byte("bundles") // bundle number → sealedBundle; created when first needed
 	bucketDisk    = []byte("disk")
 	keyID         = []byte("mark")     // in bucketDisk: the disk's id
-	keyArchived   = []byte("archived") // in bucketDisk: the encoded archived struct
+	keyArchived   = []byte("archived") // in bucketDisk: the archive snapshot's size and checksums (type archived)
 )
 
 // readPiece is how many events are read each time the log's lock is taken. Longer reads release the lock in between.
@@ -55,7 +55,9 @@ type EventLog struct {
 	sum      statement.Hash // running checksum of all events
 	db       *bbolt.DB
 	archived archived
-	tail     uint64 // index of the first event that is neither sealed nor archived; a multiple of audit.Width
+	// Events from this index on are read from events.db. Earlier ones are in compressed files or archived. It is a
+	// multiple of audit.Width.
+	tail uint64
 }
 
 // nothing is the running checksum of an empty event log.
@@ -114,8 +116,8 @@ func (l *EventLog) update(write func(*bbolt.Tx) error) error {
 	return guarded(func() error { return l.db.Update(write) })
 }
 
-// load finds the bounds of the archived events, the sealed bundles and the tail. It verifies the end of each part,
-// because new events extend the same hash chain.
+// load finds out which events are archived, which are in compressed files, and which are in events.db. It verifies the
+// end of each of these parts, because the checksums of new events will build on them.
 func (l *EventLog) load() error {
 	var events, sums uint64
 	err := l.view(func(tx *bbolt.Tx) (err error) {
@@ -205,13 +207,17 @@ func (l *EventLog) checkSame(index uint64, events [][]byte) error {
 	return nil
 }
 
-// errDiffers means that a replayed event or an archive snapshot does not match the stored events. It wraps ErrDamaged,
-// but the disk is not permanently marked as damaged, because the fault may lie outside the event log.
+// errDiffers means that an event replayed by raft, or an archive snapshot, does not match the stored events. It wraps
+// ErrDamaged. But it does not permanently mark the data as corrupt, because the stored events may be right and the new
+// input wrong.
 var errDiffers = fmt.Errorf("%w", ErrDamaged)
 
-// Read returns at most limit events from index on, in order, or none if there are none yet. Callers share the bytes and
-// must not change them. For an index before First, it returns carryover.ErrArchived, unless limit is 1 and the archive
-// snapshot keeps that event. If an event was altered, Read returns ErrDamaged and marks the disk as damaged.
+// Read returns up to limit events in order, starting at index, or none if there are none yet. The bytes are shared, so
+// callers must not modify them.
+//
+// For an archived event, Read returns carryover.ErrArchived. The exception is an event that was copied into the archive
+// snapshot, which can be read with a limit of 1. If an event is corrupt, Read returns ErrDamaged and marks the data
+// directory as corrupt.
 func (l *EventLog) Read(index uint64, limit int) ([][]byte, error) {
 	if limit == 1 && index < l.First() {
 		kept, err := l.readKept(index)
@@ -225,14 +231,16 @@ func (l *EventLog) Read(index uint64, limit int) ([][]byte, error) {
 	}
 
 	events, err := l.checked(index, n)
-	// Single old events are cached too, because all hosts may ask for the same old grant.
+	// Cache recent events. Also cache an old event that was read on its own, because all hosts may ask for the same old
+	// grant.
 	if err == nil && (n == 1 || have-min(index, have) <= recentMax) {
 		l.recent.add(index, events)
 	}
 	return events, l.noting(err)
 }
 
-// noting marks the disk as damaged if err reports a corrupt event log. It returns err.
+// noting returns err unchanged. If err means that the event log is corrupt, it also writes the marker file that keeps
+// the broker from starting on this data again.
 func (l *EventLog) noting(err error) error {
 	if errors.Is(err, ErrDamaged) && !errors.Is(err, errDiffers) {
 		markDamaged(l.dir, err)
@@ -253,8 +261,8 @@ func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error)
 	return events, nil
 }
 
-// piece reads the first few events of the range [index, end), all from the same bundle. From a compressed file it may
-// return more than readPiece events, because a whole gzip member is decompressed anyway.
+// piece reads the first few events in [index, end), normally at most readPiece. It never crosses the end of a bundle.
+// From a compressed file it may return more, because a whole section of the file has to be decompressed anyway.
 func (l *EventLog) piece(index, end uint64) ([][]byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -11,9 +11,11 @@ import (
 // errFailed means that a write failed for a reason other than a full disk.
 var errFailed = errors.New("the disk failed")
 
-// FailStop stops a broker whose disk has failed. After a failed write or sync, any part of the data may be lost, even
-// though the kernel reports success on a retry. So after the first failure other than a full disk, nothing more is
-// written and the disk is never used again.
+// FailStop wraps disk writes, and stops the broker when one fails for any reason other than a full disk. Nothing more
+// is written after that, and the data directory is never used again.
+//
+// Retrying would be unsafe. After a failed write or sync, any part of the data may be lost, even if the kernel reports
+// success for the retry.
 type FailStop struct {
 	Dir  string
 	Fail func(error)
@@ -45,15 +47,17 @@ func (f *FailStop) end(why error) {
 	}
 }
 
-// errLogCut stops a broker when raft believes that it has more entries than the disk holds.
+// errLogCut is the fatal error for a full disk that left raft believing that it still has log entries which it has
+// deleted. See failStopLog.
 var errLogCut = errors.New("the disk filled up while raft was replacing the end of its log; free disk space and " +
 	"start pim-brokerd again")
 
 // failStopLog wraps the raft log, so that a failed write stops the broker.
 //
-// A full disk normally does not stop it, with one exception: raft has just deleted entries that conflict with a new
-// leader's, and cannot store their replacements. Raft would carry on as if it had deleted nothing, acknowledge entries
-// that it lacks, and panic when applying them. The data on disk is still intact in that case.
+// On a full disk, this wrapper stops the broker in only one case: raft has just deleted entries that conflict with a
+// new leader's log, and there is no space for their replacements. If the broker kept running, raft would act as if it
+// had deleted nothing. It would acknowledge entries that it lacks, and panic when applying them. The data on disk is
+// still intact, so the broker can be restarted.
 type failStopLog struct {
 	raft.LogStore
 	disk *FailStop
@@ -102,9 +106,11 @@ func (s FailStopValues) Set(key, value []byte) error {
 	return s.Disk.Do(RaftFile, func() error { return s.StableStore.Set(key, value) })
 }
 
-// SetUint64 stores a number. If storing raft's term fails, it stops the broker but returns nil, because raft would
-// panic on the error. Hiding the error is safe, because all later writes fail, so the broker cannot vote in that term
-// or accept an entry or a snapshot.
+// SetUint64 stores a number. If the number is raft's term and the write fails, SetUint64 stops the broker but returns
+// nil, because raft would panic on an error.
+//
+// Raft then wrongly believes that the term is stored. That is safe, because all later writes fail, so the broker cannot
+// vote in that term or accept an entry or a snapshot.
 func (s FailStopValues) SetUint64(key []byte, value uint64) error {
 	err := s.Disk.Do(RaftFile, func() error { return s.StableStore.SetUint64(key, value) })
 	if err == nil || string(key) != termKey {

@@ -12,7 +12,7 @@ import (
 // KnownDisks stores in raft.db the disk ID that each other broker had when this one first connected to it.
 type KnownDisks struct {
 	Store *raftboltdb.BoltStore
-	Disk  *FailStop // guards the writes to Store
+	Disk  *FailStop // stops the broker if a write to raft.db fails
 }
 
 // Find returns a broker's stored disk ID, or "" if there has been no contact yet.

@@ -17,14 +17,16 @@ import (
 // The disk space that is reserved so that access can still be revoked on a full disk.
 const (
 	reserveBytes = 4 << 20 // reserved in each database file, beyond its used size
-	reserveSteps = 8       // on a nearly full disk, the reserve is refilled in eighths
+	reserveSteps = 8       // if the full reserve does not fit, try 7/8 of it, then 6/8, and so on
 	floorBytes   = 1 << 20 // with less free space than this, the disk counts as almost full
 	statBlock    = 512     // the unit of Stat_t.Blocks
 )
 
-// Reserve is disk space that no other program can take. It consists of blocks preallocated after the used part of each
-// database file, into which bbolt grows. A copy-on-write file system cannot reserve blocks, so there floorBytes is the
-// only margin.
+// Reserve keeps disk space for the databases that no other program can take. It preallocates blocks at the end of each
+// database file, and bbolt uses them as the database grows.
+//
+// Preallocation does not work on a copy-on-write file system. There, the only safety margin is that the disk counts as
+// almost full when floorBytes are left.
 type Reserve struct {
 	dir   string
 	hooks Hooks
@@ -32,7 +34,7 @@ type Reserve struct {
 	mu         sync.Mutex // guards the fields below
 	files      []*os.File // raft.db and events.db
 	ends       []uint64   // for each file, the offset up to which blocks are allocated
-	left       uint64     // the smallest remaining reserve of any file, in bytes
+	left       uint64     // unused reserved bytes, in whichever of the files has fewest
 	incomplete bool       // the last Fill could not allocate the whole reserve
 }
 
@@ -150,9 +152,9 @@ func reserveIn(path string, hooks Hooks) error {
 	return err
 }
 
-// writtenEnd returns the offset up to which a database file is known to have disk blocks allocated. That is normally
-// the end of the pages in use, because bbolt has written all of those. If the file has fewer blocks than that, as a
-// sparse copy does, it returns 0.
+// writtenEnd returns how much of a database file is known to be backed by disk blocks. Normally that is all the pages
+// in use, because bbolt has written them. If the file occupies less space than those pages, for example because it was
+// copied as a sparse file, writtenEnd returns 0.
 func writtenEnd(file *os.File) (uint64, error) {
 	used, err := usedBytes(file)
 	if err != nil {
@@ -165,9 +167,11 @@ func writtenEnd(file *os.File) (uint64, error) {
 	return used, nil
 }
 
-// allocate preallocates up to reserveBytes after the used part of a file, and returns the new end of the allocation. It
-// starts at the previous end (the argument "before"), because some file systems visit every block in the range, which
-// is slow for a large file.
+// allocate preallocates up to reserveBytes after the used part of a file, and returns the offset at which the allocated
+// space now ends. The argument "before" is where it ended until now.
+//
+// Only the new range is passed to the kernel. Some file systems visit every block in the range, so starting at 0 would
+// be slow for a large file.
 func allocate(file *os.File, used, before uint64, hooks Hooks) (uint64, error) {
 	for step := uint64(reserveSteps); step > 0; step-- {
 		end := used + step*reserveBytes/reserveSteps
@@ -230,7 +234,8 @@ func freeBytes(dir string) uint64 {
 	return at.Bavail * uint64(at.Bsize)
 }
 
-// errNoRoom means that a file was not made, and that nothing else has changed.
+// errNoRoom means that a file could not be created for lack of disk space or file descriptors. The existing data is
+// unchanged.
 var errNoRoom = errors.New("not enough disk space or file descriptors to create a file")
 
 // noRoomToGrow matches the error that bbolt returns when it cannot grow a file on a full disk. We match the text,

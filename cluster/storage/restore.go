@@ -20,7 +20,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// restoreKey is where raft.db keeps the restore statement that this disk was made from.
+// restoreKey is the raft.db key for the operator's signed restore message. It is set only if this data directory was
+// restored from a backup.
 var restoreKey = []byte("pim-restore")
 
 // A restored raft log begins after a snapshot with this index and term, which are the same on every broker.
@@ -38,12 +39,15 @@ type Restored struct {
 	Finish func() error             // optional last step; the restore fails if Finish does
 }
 
-// Restore creates one broker's data directory for a new epoch, from a copy of the audit log and the operator's signed
-// message, which the first leader commits as its first command. The brokers in the restored policy become the voters,
-// and each must be restored from the same copy and message. Restore contacts no other broker.
+// Restore creates one broker's data directory from a backup of the audit log and the operator's signed restore message.
+// It contacts no other broker.
 //
-// It returns ErrUsed if the directory has any broker data, and removes what it wrote if it fails. The caller must have
-// verified the audit log. Restore checks only the number of events and that the rules accept the message.
+// The brokers in the restored policy become the voters, and each must be restored from the same backup and message.
+// Their first leader commits the message as its first command, which begins a new epoch.
+//
+// Restore returns ErrUsed if the directory has any broker data, and removes what it wrote if it fails. The caller must
+// have verified the backup. Restore checks only the number of events, and that the state machine would accept the
+// message.
 func Restore(config Options, r Restored) error {
 	if err := checkUnused(config.Dir); err != nil {
 		return err
@@ -113,7 +117,7 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 		err := log.Append(log.Len(), batch)
 		batch = batch[:0:0]
 		for err == nil && log.Len() >= audit.Width && state.Rules() >= feature.Compression && log.NeedsCompaction() {
-			err = log.Compact() // compress now, or a large log would need its uncompressed size on disk
+			err = log.Compact() // Compress as we go. Otherwise the whole audit log would have to fit on the disk uncompressed.
 		}
 		return err
 	}
@@ -139,8 +143,8 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 	return state, flush()
 }
 
-// dryRunRestore checks that the state machine would accept the restore, so that a refusal is reported before the disk
-// is complete.
+// dryRunRestore checks that the state machine would accept the restore message. A bad message then makes Restore fail,
+// instead of being refused only after the data directory has been created.
 func dryRunRestore(state *fsm.State, proof statement.Proof, now statement.Time) error {
 	command, err := fsm.CommandFor(proof, now)
 	if err != nil {
@@ -153,7 +157,8 @@ func dryRunRestore(state *fsm.State, proof statement.Proof, now statement.Time) 
 	return err
 }
 
-// writeRestored writes a snapshot of the state and the operator's signed restore. Raft's log stays empty.
+// writeRestored saves the restored state as a raft snapshot, and the operator's signed restore message in raft.db.
+// Raft's log stays empty.
 func writeRestored(store raft.StableStore, kept raft.SnapshotStore, voters raft.Configuration, state *fsm.State,
 	proof *statement.Proof) error {
 	sink, err := kept.Create(raft.SnapshotVersionMax, restoredIndex, restoredTerm, voters, restoredIndex, noTransport())
@@ -174,7 +179,8 @@ func writeRestored(store raft.StableStore, kept raft.SnapshotStore, voters raft.
 	return errors.Join(CheckedValues{store}.SetUint64([]byte(termKey), restoredTerm), store.Set(restoreKey, restore))
 }
 
-// restoredBy verifies a signed restore message, and returns f with the epoch and origin that it defines.
+// restoredBy verifies a signed restore message, and returns a copy of f for the restored cluster. The message gives the
+// epoch number, and its hash becomes the cluster's ID (f.Origin).
 func (f Founding) restoredBy(proof statement.Proof) (Founding, error) {
 	body, err := broker.CheckRestore(f.Chain, proof)
 	if err != nil {

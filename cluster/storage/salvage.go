@@ -21,8 +21,8 @@ const salvageBatch = 512
 type Salvaged struct {
 	Carryover *carryover.Carryover // the archive snapshot; nil if no events were dropped
 	State     *fsm.State
-	// FromRaftLog is the number of events that were found only in the raft log. They are included because the lost
-	// leader may have acknowledged them to clients.
+	// FromRaftLog is how many events were missing from the event log, and were recreated from the raft log. They are
+	// recovered too, because the leader may have confirmed them to clients before it was lost.
 	FromRaftLog int
 	RaftError   error // why the raft log could not be used, or nil
 
@@ -95,7 +95,8 @@ func eventsToRead(dir string) (*EventLog, error) {
 	return l, nil
 }
 
-// all reads every event that is not archived, in order. It does not mark a damaged disk.
+// all yields every event that is not archived, in order. Unlike Read, it does not mark the data directory as corrupt if
+// an event fails verification.
 func (l *EventLog) all(yield func([]byte, error) bool) {
 	for next := l.First(); ; {
 		leaves, err := l.checked(next, salvageBatch)

@@ -18,11 +18,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// memberBytes is how many bytes of small events are compressed into one gzip member. Reading one event decompresses the
-// whole member.
+// memberBytes is how many bytes of small events are compressed together. A bundle's file consists of such sections
+// ("gzip members"), and reading one event decompresses its whole section.
 const memberBytes = 64 << 10
 
-// sealedBundle is the index and checksums of a bundle's file. It is stored in events.db.
+// sealedBundle describes the compressed file that holds one bundle of 256 events: the size and checksums of each of its
+// sections. It is stored in events.db.
 type sealedBundle struct {
 	before  statement.Hash // running checksum of all events before the bundle
 	members []member
@@ -57,7 +58,8 @@ func (l *EventLog) readBundle(n uint64) (b sealedBundle, err error) {
 	return b, err
 }
 
-// sealedEnd returns the index of the first event after the sealed bundles.
+// sealedEnd returns the index of the event after the last one that is in a compressed file, or 0 if there are no such
+// files.
 func sealedEnd(tx *bbolt.Tx) uint64 {
 	if bundles := tx.Bucket(bucketBundles); bundles != nil {
 		return length(bundles) * audit.Width
@@ -71,16 +73,16 @@ func (l *EventLog) bundlePath(n uint64) string {
 	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inAuditLog, "tile/entries/")+tiles.GzipSuffix)
 }
 
-// sealedEvents holds consecutive events that were read from a bundle's compressed file. It also has the first event's
-// index, and the running checksum of all earlier events.
+// sealedEvents holds consecutive events that were read from a compressed file. The field "first" is the index of
+// events[0], and "before" is the running checksum of all earlier events.
 type sealedEvents struct {
 	first  uint64
 	before statement.Hash
 	events [][]byte
 }
 
-// readSealed reads and verifies the gzip members that hold the events in [index, end). The caller holds one of the
-// log's locks.
+// readSealed reads and verifies the events in [index, end) from their compressed file. It decompresses whole sections
+// of the file, so the result may include neighbouring events. The caller holds one of the log's locks.
 func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 	b, err := l.readBundle(index / audit.Width)
 	if err != nil {
@@ -197,9 +199,11 @@ func (l *EventLog) SealedBundles() (first, end uint64) {
 	return l.archived.Size / audit.Width, l.tail / audit.Width
 }
 
-// Bundle returns the first width events of bundle n, as gzip data in the audit log's bundle format. If the bundle is
-// already sealed, it returns the path of the bundle's file instead, and the caller must not modify that file. Events
-// are passed on as they are stored, without further compression or verification.
+// Bundle reads bundle n, a group of 256 events. If the bundle already has its own compressed file, Bundle returns only
+// that file's path, and the caller must not modify the file.
+//
+// Otherwise it returns the bundle's first "width" events, in the same gzip format. It copies them as they are stored in
+// events.db, without compressing or verifying them.
 func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -42,8 +42,8 @@ func (f sealedFile) read(offset, length int64) ([]byte, error) {
 
 func (f sealedFile) altered() error { return fmt.Errorf("%s was altered: %w", f.Name(), ErrDamaged) }
 
-// writeSealed atomically and durably creates a read-only file in EventsDir. It leaves floorBytes free, because the
-// broker refuses requests below that. The caller holds l.compacting.
+// writeSealed atomically and durably creates a read-only file in EventsDir. It returns errNoRoom if that would leave
+// less than floorBytes free, because the broker would then start refusing requests. The caller holds l.compacting.
 func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	size := uint64(0)
 	for _, part := range parts {
@@ -84,8 +84,11 @@ func createFile(path string, mode fs.FileMode, parts ...[]byte) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// orNoRoom wraps err in errNoRoom if it means that disk space or file descriptors ran out. Use it only for files that
-// nothing relies on yet and that a retry writes from scratch, where even a failed sync loses nothing.
+// orNoRoom wraps err in errNoRoom if disk space or file descriptors ran out. Callers then retry later instead of
+// stopping the broker.
+//
+// Use it only for a new file that nothing relies on yet, and that a retry writes from scratch. Only for such a file is
+// even a failed sync harmless.
 func orNoRoom(err error) error {
 	for _, lack := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE} {
 		if errors.Is(err, lack) {

@@ -42,9 +42,11 @@ type snapshotInfo struct {
 	CRC []byte
 }
 
-// preflightSnapshots verifies every snapshot's metadata and the newest snapshot's state, which must not be ahead of the
-// event log. If raft could not read the newest snapshot, it would fall back to the older one, find log entries missing,
-// and panic.
+// preflightSnapshots verifies the metadata of every raft snapshot, and the contents of the newest one. That snapshot
+// must not cover more events than the event log has.
+//
+// We check this before raft starts. If raft could not read the newest snapshot, it would fall back to an older one, and
+// then panic because the log entries in between are gone.
 func preflightSnapshots(dir string, events uint64) error {
 	names, err := snapshotNames(dir)
 	if err != nil || len(names) == 0 {
@@ -78,7 +80,8 @@ func preflightSnapshots(dir string, events uint64) error {
 	return nil
 }
 
-// snapshotNames returns the names (term-index-milliseconds) of the snapshots there are, the newest last.
+// snapshotNames returns the names of the complete raft snapshots in dir, oldest first. A name has the form
+// TERM-INDEX-MILLISECONDS.
 func snapshotNames(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -140,8 +143,9 @@ type CheckedSnapshots struct {
 	*raft.FileSnapshotStore
 	dir  string
 	disk *FailStop
-	// Creating serialises calls to Create. It is a channel because sleeping with a mutex held would stop the tests'
-	// virtual clock.
+	// creating is a lock that lets only one Create call run at a time. It is a channel rather than a mutex, because
+	// Create sleeps while holding it, and testing/synctest's clock does not advance while a goroutine waits for a
+	// mutex.
 	creating chan struct{}
 }
 
@@ -252,9 +256,10 @@ func (s checkedSink) Cancel() error {
 	return errors.Join(s.finish(s.SnapshotSink.Cancel), s.store.removeUnfinished(s.ID()))
 }
 
-// finish calls raft's Close or Cancel, and truncates the unfinished snapshot's file if the call fails. Deleting the
-// file would not be enough: raft leaves it open, so its space would stay in use until Go's garbage collector closed it.
-// A snapshot that raft has already moved into place is left alone.
+// finish calls raft's Close or Cancel for the snapshot. If that fails, finish frees the snapshot's disk space by
+// truncating its file, unless raft has already moved the snapshot into place.
+//
+// Deleting the file would not free the space, because raft leaves the file open until Go's garbage collector closes it.
 func (s checkedSink) finish(closeOrCancel func() error) error {
 	dir := filepath.Join(s.store.dir, s.ID())
 	state, err := os.OpenFile(filepath.Join(dir+unfinishedSuffix, snapshotState), os.O_WRONLY, 0)

@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An event of largeEvent bytes or more is compressed on its own when it is appended. The compressed bytes are later
-// reused in the audit log's bundles, both partial and sealed. A client may be waiting for the append, so the fastest
-// compression level is used.
+// An event of largeEvent bytes or more is compressed individually when it is appended. It is never compressed again:
+// the same bytes are later copied into the audit log's bundle files. A client may be waiting for the append, so the
+// fastest compression level is used.
 const (
 	largeEvent = 16 << 10
 	largeLevel = gzip.BestSpeed

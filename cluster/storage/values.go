@@ -19,14 +19,15 @@ type CheckedValues struct {
 	raft.StableStore
 }
 
-// raftValues are the names that raft gives its values.
+// raftValues are the keys under which the raft library stores its term and vote in raft.db.
 var raftValues = []string{termKey, "LastVoteCand", "LastVoteTerm"}
 
 const (
 	termKey        = "CurrentTerm"
 	checksumLength = sha256.Size
 	numberLength   = 8
-	// checksumOf is the key prefix for the checksums of this package's own values in raft.db.
+	// checksumOf is a key prefix in raft.db. For a value that we store there ourselves under KEY, the checksum is under
+	// checksumOf+KEY.
 	checksumOf = "pim-seal "
 )
 
@@ -77,7 +78,8 @@ func verified(key, stored []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%s was altered: %w", key, ErrDamaged)
 }
 
-// AddChecksums adds any missing checksums to the values that were written when the disk was created.
+// AddChecksums stores a checksum for each value that was put in raft.db at setup, such as the disk ID, unless the value
+// already has one.
 func AddChecksums(store *raftboltdb.BoltStore) error {
 	return addChecksums(store, idKey, foundingKey, restoreKey, joinedKey)
 }

@@ -70,8 +70,8 @@ type Refusal struct {
 	At  time.Time
 	Why string // contains only printable characters
 
-	// beforeAdded marks a refusal from before this broker was added to the cluster. Adding the broker makes the refusal
-	// obsolete.
+	// beforeAdded is true if this broker had not been added to the cluster yet when it was refused. Such a refusal is
+	// no longer reported once the broker has been added.
 	beforeAdded bool
 }
 
@@ -101,8 +101,10 @@ func (d *Admission) mayVote() bool {
 
 func (d *Admission) joined() bool { return SeatOf(d.id).Disk != "" }
 
-// check validates the hello of the broker that TLS authenticated as name. A founding broker must have the same disk ID
-// as at the first contact. A broker that joined must have the disk ID that an operator added.
+// check validates another broker's handshake message. TLS has already verified that broker's name.
+//
+// One of the cluster's original brokers must present the same disk ID as on its first connection. A broker that joined
+// later must present the disk ID with which an operator added it.
 func (d *Admission) check(name statement.BrokerName, g Hello) error {
 	seat := SeatOf(g.ID)
 	switch {
@@ -121,9 +123,11 @@ func (d *Admission) check(name statement.BrokerName, g Hello) error {
 	return d.rememberDisk(name, g.Disk)
 }
 
-// checkFounding refuses a broker that belongs to another cluster. Two founding brokers must have the same origin, the
-// hash that identifies their cluster. A broker that joined later does not know that hash. It sends the deployment ID
-// instead, and uses mayHaveFounded to check that a founder's origin is plausible.
+// checkFounding refuses a broker that belongs to another cluster.
+//
+// The cluster's original brokers send the cluster's ID in g.Origin, and simply compare it with their own. A broker that
+// joined later does not know that ID, so it sends the deployment ID instead. When such a broker receives a cluster ID,
+// it can only check with mayHaveFounded that the ID is plausible.
 func (d *Admission) checkFounding(seat Seat, g Hello) error {
 	same := g.Origin == d.founding.Origin
 	switch {
@@ -138,15 +142,18 @@ func (d *Admission) checkFounding(seat Seat, g Hello) error {
 	return nil
 }
 
-// mayHaveFounded reports whether g.Origin, the sender's cluster ID, could be that of the cluster which this broker
-// joined. The ID may be the hash of the newest restore that we know of. It may also come from a later restore that an
-// operator signed and that our log has not reached yet. If we know of no restore, it may be the hash of the first n
-// policy revisions, for any n.
+// mayHaveFounded reports whether the sender's cluster ID, g.Origin, could be the ID of the cluster that this broker
+// joined.
+//
+// A restored cluster's ID is the hash of the restore message. We accept the newest restore in our log, or a later one
+// that an operator signed and that our log has not reached yet. Any other cluster's ID is the hash of its initial
+// policy revisions. So if we know of no restore, we also accept the hash of any prefix of our revisions.
 func (d *Admission) mayHaveFounded(g Hello) bool {
 	chain := d.founding.Chain
 	var epoch fsm.Epoch
 	var events uint64
-	// If the node has stopped on a fatal error, the read fails, and the policies that it joined with are used.
+	// The read fails only if the node has stopped on a fatal error. We then use the policy revisions that this broker
+	// was given when it joined.
 	_ = d.readState(func(state *fsm.State) {
 		epoch = state.Epoch()
 		events = state.Index()
@@ -167,8 +174,8 @@ func (d *Admission) mayHaveFounded(g Hello) bool {
 	if err != nil || !isStillToCome {
 		return false
 	}
-	// If the check fails, retry under the revision that the restore names, because the signer may no longer be an
-	// operator.
+	// The signer may have stopped being an operator since the restore. So if the check fails, repeat it with the policy
+	// revision under which the restore was signed.
 	if _, err = broker.CheckRestore(chain, *g.Restore); err != nil {
 		_, err = broker.CheckNewRestore(chain.Until(restore.Policy.Revision), *g.Restore)
 	}
@@ -178,8 +185,9 @@ func (d *Admission) mayHaveFounded(g Hello) bool {
 // checkMembership refuses a broker that is not a member of the cluster. Any broker in raft's configuration is accepted,
 // even while it is being removed, because its vote may be needed to commit the removal.
 //
-// A founding broker that is missing from the configuration was removed permanently. Any other broker may have been
-// added while we were offline, and can prove that with the operator's signed message.
+// If one of the cluster's original brokers is missing from raft's configuration, it was removed permanently. Any other
+// missing broker may have been added while we were offline. It can prove that by sending the operator's signed message
+// in its handshake.
 func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 	seats := d.Seats()
 	if slices.ContainsFunc(seats, func(s Seat) bool { return s.ID() == g.ID }) {
@@ -187,7 +195,9 @@ func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 	}
 
 	added := d.showsAddition(seat, g)
-	_ = d.readState(func(state *fsm.State) { // a failed node has no state, and checks only keys and disk IDs
+	// If the node has stopped on a fatal error, the read fails and this check is skipped. Keys and disk IDs are still
+	// checked.
+	_ = d.readState(func(state *fsm.State) {
 		switch membership := state.Membership(seat.Name, seat.Disk); {
 		case membership == fsm.Removed:
 			why = removedError(state.RemovedDisk(seat.Name, seat.Disk))
@@ -201,8 +211,8 @@ func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 	return why
 }
 
-// showsAddition reports whether a hello carries a message that adds this broker, signed by an operator of the current
-// or an earlier policy revision.
+// showsAddition reports whether the other broker's handshake includes a valid message that adds that broker to the
+// cluster. The signer must be an operator in the current policy revision or an earlier one.
 func (d *Admission) showsAddition(seat Seat, g Hello) bool {
 	if g.Added == nil {
 		return false
@@ -226,7 +236,8 @@ func removedError(r fsm.RemovedDisk, _ bool) error {
 		howToRejoin)
 }
 
-// notAddedError names the commands with which an operator adds a broker that joined.
+// notAddedError returns the error for a broker that has run `pim-brokerd join`, but is not a member yet. The error says
+// which commands an operator must run to add it.
 func (d *Admission) notAddedError(seat Seat, membership fsm.Membership) error {
 	first := ""
 	if membership == fsm.OtherDisk || slices.ContainsFunc(d.Seats(), func(s Seat) bool { return s.Name == seat.Name }) {
@@ -236,7 +247,8 @@ func (d *Admission) notAddedError(seat Seat, membership fsm.Membership) error {
 		first, seat.Name, seat.Disk)
 }
 
-// rememberDisk stores the disk of a bootstrapped broker at the first contact, and refuses any other disk from then on.
+// rememberDisk checks the disk ID of one of the cluster's original brokers. It saves the ID on that broker's first
+// connection, and refuses any other ID from then on.
 func (d *Admission) rememberDisk(name statement.BrokerName, disk statement.Disk) error {
 	before, err := d.knownDisks.Find(name)
 	switch {
@@ -251,7 +263,7 @@ func (d *Admission) rememberDisk(name statement.BrokerName, disk statement.Disk)
 	return nil
 }
 
-// HasMet reports whether the disk of a broker is known.
+// HasMet reports whether this broker has saved the named broker's disk ID in an earlier handshake.
 func (d *Admission) HasMet(name statement.BrokerName) bool {
 	disk, err := d.knownDisks.Find(name)
 	return err == nil && disk != ""
@@ -283,8 +295,9 @@ func (d *Admission) dialHandshake(name statement.BrokerName, conn net.Conn) erro
 	return nil
 }
 
-// AcceptHandshake exchanges hellos on an incoming connection, and returns the other broker's raft ID. denied is the
-// error from checking that broker's key, if any. A refused broker is sent the reason.
+// AcceptHandshake performs the handshake on an incoming connection, and returns the other broker's raft ID. If the
+// caller has already rejected that broker's key, it passes the error as "denied". A broker that is refused, for any
+// reason, is told why.
 func (d *Admission) AcceptHandshake(name statement.BrokerName, denied error, conn net.Conn) (raft.ServerID, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return "", err
@@ -330,7 +343,8 @@ func (d *Admission) recordRefusal(name statement.BrokerName, err error) {
 	d.heard[name] = Refusal{time.Now(), refused.Error(), beforeAdded}
 }
 
-// MayLog reports whether a message about a broker may be logged again.
+// MayLog rate-limits log messages. It returns true at most once per logEvery for each combination of a topic ("where")
+// and a broker.
 func (d *Admission) MayLog(where string, name statement.BrokerName) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

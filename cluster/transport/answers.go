@@ -24,8 +24,8 @@ func (a *Answers) Next() uint64 {
 	return a.sent
 }
 
-// After reports whether the follower id has answered a request that was sent after the given sequence number, and
-// accepted this broker as the leader of the given term.
+// After reports whether a follower has recently accepted this broker as the leader of the given term. The follower must
+// have done so in response to a request whose sequence number is higher than number.
 func (a *Answers) After(number, term uint64, id raft.ServerID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -47,7 +47,9 @@ func (a *Answers) put(id raft.ServerID, answer answered) {
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest,
 	response *raft.AppendEntriesResponse) (err error) {
 	if early := t.takeEarly(id, request); early != nil && !t.hasResigned(request.Term) {
-		request = &early.request // the request that was actually sent may have had a lower commit index
+		// Record the request that the follower really received, whose commit index may be lower than the one in raft's
+		// request.
+		request = &early.request
 		*response = early.response
 		err = early.err
 	} else {

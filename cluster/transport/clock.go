@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	refuseFor    = 5 * time.Second // how long a leader whose clock is ahead is refused; longer than an election
+	refuseFor    = 5 * time.Second // how long to ignore a leader whose clock is ahead; enough to elect another
 	clockTimeout = 1 * time.Second // how long to wait for another broker's time
 	trustFor     = 30              // After a timestamp passes the clock check, timestamps up to this many seconds later need no check.
 )
@@ -25,9 +25,12 @@ const (
 // errAhead refuses a message from a leader whose clock may be ahead.
 var errAhead = errors.New("the leader's timestamps are ahead of most brokers' clocks")
 
-// Clocks protects against a leader whose clock is ahead. If an entry's timestamp is ahead of most voters' clocks, this
-// broker does not store the entry, so it is never committed. It also refuses the leader for a while, so that another is
-// elected. If only this broker's own clock disagrees, it keeps following the leader.
+// Clocks protects the cluster against a leader whose clock is ahead.
+//
+// If a new entry's timestamp seems to be in the future, this broker asks the voters for their time. If the timestamp is
+// ahead of most of their clocks, this broker does not store the entry, so it is never committed. The broker also
+// ignores the leader for a while, so that another is elected. If only its own clock is behind, it keeps following the
+// leader.
 type Clocks struct {
 	now   func() statement.Time
 	votes func() []Seat
@@ -37,7 +40,7 @@ type Clocks struct {
 	mu           sync.Mutex // guards asking, refusedUntil and trustedUntil
 	asking       bool
 	refusedUntil map[raft.ServerID]time.Time // leaders whose clock is ahead
-	trustedUntil statement.Time              // timestamps up to this time skip the clock check
+	trustedUntil statement.Time              // timestamps up to this time are accepted without asking the other brokers
 }
 
 // NewClocks returns a Clocks. The votes callback lists the cluster's members, and the ask callback fetches a member's
@@ -47,8 +50,9 @@ func NewClocks(now func() statement.Time, votes func() []Seat,
 	return &Clocks{now: now, votes: votes, ask: ask, log: log, refusedUntil: map[raft.ServerID]time.Time{}}
 }
 
-// check returns errAhead for a message that must not reach raft. If it also returns a timestamp, the caller must pass
-// that to compare, which checks it against the other brokers' clocks.
+// check returns errAhead if a message must be kept from raft because the sender's clock may be ahead. It may also
+// return the suspicious timestamp. The caller must then pass the timestamp to c.compare, which asks the other brokers
+// for their time.
 func (c *Clocks) check(id raft.ServerID, sent any) (ahead statement.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,7 +82,7 @@ func timeOf(entry *raft.Log) statement.Time {
 		At statement.Time `json:"at"`
 	}
 	if entry.Type != raft.LogCommand || json.Unmarshal(storage.EntryJSON(entry.Data), &command) != nil {
-		return 0 // malformed commands are left to the state machine
+		return 0 // rejecting a malformed command is the state machine's job
 	}
 	return command.At
 }

@@ -16,8 +16,8 @@ type commits struct {
 
 type follower struct {
 	address raft.ServerAddress
-	// next is a template for the next request. It has no entries, follows the last entry that the follower accepted,
-	// and holds the commit index that the follower was last sent.
+	// next is the template for our next request to this follower, and has no entries. Its PrevLogEntry is the last
+	// entry that the follower accepted, and its LeaderCommitIndex is the commit index that we last sent.
 	next    raft.AppendEntriesRequest
 	sending bool
 	early   *earlyAppend // the request that sendEarly sent ahead of raft; cleared when raft next sends entries

@@ -6,11 +6,14 @@ import "github.com/hashicorp/raft"
 // two disk writes in a row. This file sends the entries during the leader's write instead (section 10.2.1 of the Raft
 // dissertation).
 //
-// That is safe for two reasons. First, we hold back a follower's response until raft sends the same entries itself,
-// after its own write, so raft commits nothing too early. Second, a leader whose write fails or is interrupted never
-// leads in that term again, so no other entry can get the same index and term.
+// Sending early cannot make raft commit too soon. Raft sees a follower's response only when it tries to send the same
+// entries itself, which is after its own write.
+//
+// It is also safe if the leader's write fails or is interrupted after the followers have the entries. That broker never
+// leads in the same term again, so no different entry can get the same index and term.
 
-// earlyAppend is an AppendEntries request that was sent before raft asked for it.
+// earlyAppend is an AppendEntries request that we sent to a follower while the leader was still writing the entries to
+// its own disk, together with the response.
 type earlyAppend struct {
 	request  raft.AppendEntriesRequest
 	done     chan struct{} // closed when response and err are set
@@ -18,7 +21,8 @@ type earlyAppend struct {
 	err      error
 }
 
-// EarlyLog is raft's log store. On the leader, it sends new commands to the followers while it stores them.
+// EarlyLog wraps raft's log store. On the leader, it sends new commands to the followers in parallel with writing them
+// to the local disk.
 type EarlyLog struct {
 	raft.LogStore
 	Transport *Transport

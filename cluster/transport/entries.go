@@ -20,12 +20,13 @@ func (t *Transport) snapshotIndex() uint64 {
 
 // fitToSnapshot adjusts a request from the leader, to work around two problems in raft.
 //
-// First, it removes the entries that this broker's snapshot already covers. That is safe, because they are committed,
-// so every later leader has the same ones. Raft would look for them in its log, where they are missing or come from a
-// deposed leader. It would refuse the request, and the leader would resend the same snapshot for ever.
+// First, it removes the entries that this broker's snapshot already covers. Raft would look for them in the local log,
+// where they are missing or are stale entries from a former leader. Raft would then refuse the request, and the leader
+// would resend the same snapshot for ever. Removing the entries is safe, because they are committed, so every later
+// leader has the same ones.
 //
-// Second, it caps the commit index at the request's last entry. Raft caps it only at the end of its own log, which may
-// hold a deposed leader's entries.
+// Second, it caps the commit index at the request's last entry. Raft caps it only at the end of the local log, and so
+// could commit stale entries from a former leader.
 func fitToSnapshot(request *raft.AppendEntriesRequest, snapshot uint64) {
 	count := uint64(len(request.Entries))
 	request.LeaderCommitIndex = min(request.LeaderCommitIndex, request.PrevLogEntry+count)

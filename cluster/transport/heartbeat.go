@@ -2,17 +2,18 @@ package transport
 
 import "github.com/hashicorp/raft"
 
-// SetHeartbeatHandler ignores raft's fast path for heartbeats. That handler changes the term and state concurrently
-// with raft's main loop, without a lock, so the term could decrease, and a broker could lead in a term that another
-// broker won.
+// SetHeartbeatHandler does nothing, so that raft's fast path for heartbeats is never used. The handler that raft passes
+// in would change the term and state without a lock, racing with raft's main loop. The term could then decrease, and a
+// broker could act as the leader in a term that another broker won.
 func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// answerHeartbeat replies directly if rpc is a heartbeat in the current term, and reports whether it did. It bypasses
-// raft's main loop, which may be blocked on the disk, because a leader that gets no replies steps down.
+// answerHeartbeat replies to rpc right away if it is a heartbeat in the current term, and reports whether it did.
+// Raft's main loop may be blocked on the disk. If the reply had to wait for it, the leader could time out and step
+// down.
 //
-// This is safe, because the reply changes no state. It only confirms that this broker has not voted in a later term,
-// and raft always raises its term before it votes. The main loop still gets the heartbeat afterwards, as if the network
-// had delayed it.
+// Replying here is safe, because it changes no state. The reply only promises that this broker has not voted in a later
+// term. That is true, since raft always raises its term before it votes. The main loop still gets the heartbeat
+// afterwards, as if the network had delayed it.
 func (t *Transport) answerHeartbeat(rpc raft.RPC) bool {
 	request, is := rpc.Command.(*raft.AppendEntriesRequest)
 	if !is || !isHeartbeat(request) || request.Term != t.admission.Raft.Load().CurrentTerm() {

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// handshakeTimeout bounds the exchange of hellos.
+// handshakeTimeout is how long two brokers may take to exchange their Hello messages on a new connection.
 const handshakeTimeout = 5 * time.Second
 
 // diskIDLength is how many hex digits a disk's id has.
@@ -23,21 +23,24 @@ const diskIDLength = 32
 
 var errNoHello = errors.New("it did not send a valid hello message")
 
-// Hello is the first message from each side of a raft connection. It identifies the sender's cluster, disk and raft ID.
-// The sender's name comes from TLS, and the ID must match it.
+// Hello is the handshake message that each side of a raft connection sends first. It holds the sender's cluster ID,
+// disk ID and raft ID. The broker name in the raft ID must be the one that TLS authenticated.
 //
-// The accepting side answers with its own hello or with a refusal. A refusal has a zero origin, and an error message
-// instead of the ID.
+// The accepting side answers with its own Hello, or with a refusal. A refusal has the same format, but the Origin field
+// is zero and the ID field holds an error message.
 type Hello struct {
-	Origin statement.Hash // see storage.Founding; a broker that joined sends the deployment ID
+	Origin statement.Hash // the cluster's ID (see storage.Founding), or the deployment ID if the sender joined later
 	Disk   statement.Disk
-	ID     raft.ServerID // see Seat
+	ID     raft.ServerID // NAME, or NAME/DISK for a broker that joined later; see Seat
 
-	Restore *statement.Proof // the signed restore, if the sender was restored; Origin is then its hash
+	// Restore is the operator's restore message, if the sender was restored from a backup. The Origin field is then the
+	// hash of this message.
+	Restore *statement.Proof
 	Added   *statement.Proof // the operator's signed message that added the sender, if known
 }
 
-// Markers that follow the raft ID in a hello, to announce that a length-prefixed signed message comes next.
+// If a Hello includes a signed message, one of these words is appended to the raft ID, as in "b1 restored". The
+// message's length and the message itself follow.
 const (
 	withRestore  = "restored"
 	withAddition = "added"
@@ -56,7 +59,7 @@ func (g Hello) Write(w io.Writer) error {
 	}
 }
 
-// writeWith sends a hello and a statement after it.
+// writeWith sends a Hello followed by a signed message. The argument "what" is withRestore or withAddition.
 func (g Hello) writeWith(w io.Writer, what string, proof *statement.Proof) error {
 	data, err := json.Marshal(proof, json.Deterministic(true))
 	if err == nil {
@@ -68,7 +71,7 @@ func (g Hello) writeWith(w io.Writer, what string, proof *statement.Proof) error
 	return err
 }
 
-// readStatement reads the statement that follows a hello.
+// readStatement reads the signed message that follows a Hello, and stores it in g.Added or g.Restore.
 func (g *Hello) readStatement(r io.Reader, what string) error {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {

@@ -15,9 +15,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Transport implements raft.Transport. Outgoing messages share one raft.NetworkTransport. Each incoming connection gets
-// a separate one, so that we know which authenticated broker sent each message. Raft itself trusts the sender's name in
-// a message, which would let a non-voting broker stand for election under a voter's name.
+// Transport implements raft.Transport.
+//
+// Outgoing messages share one raft.NetworkTransport, but each incoming connection gets its own. That way we know which
+// authenticated broker sent each message, and can check the sender's name in it. Raft itself trusts that name, so a
+// non-voting broker could otherwise stand for election under a voter's name.
 type Transport struct {
 	*raft.NetworkTransport // used only for outgoing connections
 	Answers                Answers
@@ -66,8 +68,10 @@ func (t *Transport) StartElection() {
 }
 
 // ReleaseCandidate frees a stuck raft candidate by making it forget its leader, as if the leader had timed out. To do
-// that, it gives raft a fake heartbeat for the given term that names no leader. If a leader has been elected in the
-// meantime, that leader is simply elected again.
+// that, it gives raft a fake heartbeat that names no leader.
+//
+// The heartbeat has no entries and carries the candidate's own term, so it changes neither the log nor the term. If a
+// leader has been elected in the meantime, that leader is simply elected again.
 func (t *Transport) ReleaseCandidate(term uint64) {
 	t.deliver(&raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
 		Term: term})
@@ -89,7 +93,7 @@ func (t *Transport) pass(rpc raft.RPC) {
 	}
 }
 
-// Contact dials another broker and exchanges hellos with it.
+// Contact dials another broker, performs the handshake, and closes the connection again.
 func (t *Transport) Contact(name statement.BrokerName, timeout time.Duration) {
 	if conn, err := t.outbound.Dial(raft.ServerAddress(name), timeout); err == nil {
 		conn.Close()
@@ -180,8 +184,9 @@ func (t *Transport) forward(id raft.ServerID, inner *raft.NetworkTransport, from
 	}
 }
 
-// snapshotReader ends the connection when a snapshot's sender falls silent. Raft's main loop reads the snapshot without
-// a deadline, and does nothing else meanwhile.
+// snapshotReader reads a snapshot from another broker, and closes the connection if no data arrives for messageTimeout.
+// Without it, a silent sender would block raft's main loop for ever, because that loop reads the snapshot without a
+// deadline.
 type snapshotReader struct {
 	state io.Reader
 	conn  net.Conn
@@ -275,7 +280,7 @@ type oneConnection struct {
 	accepted atomic.Bool
 	once     sync.Once
 	closed   chan struct{} // closed when the connection is closed
-	done     chan struct{} // closed when serve has shut down the transport that calls Accept
+	done     chan struct{} // closed by Transport.serve after it has shut down this listener's raft transport
 }
 
 // Accept returns the connection, once.

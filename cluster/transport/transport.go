@@ -17,9 +17,11 @@ const (
 	messageTimeout = 5 * time.Second // limit for sending a message and receiving its answer
 )
 
-// Network connects brokers by name. The signed policy gives each broker's address and key. Both ends of every
-// connection have proved a broker's key before this package sees it, because Listener and Dial use package api's TLS.
-// The zero value suits a single broker.
+// Network provides the connections between brokers, which are addressed by name. The zero value works for a cluster
+// with a single broker.
+//
+// Listener and Dial use TLS from package api, with the addresses and keys in the signed policy. So by the time this
+// package sees a connection, both ends have proved that they hold a broker's key.
 type Network struct {
 	Listener net.Listener // Listener yields connections that negotiated the protocol pim-raft/1. Accept fails only after Close.
 	Dial     func(ctx context.Context, name statement.BrokerName) (net.Conn, error)
@@ -43,24 +45,26 @@ type Status struct {
 type Peers interface {
 	// Index asks the leader for its current number of events. It fails if that broker does not lead.
 	Index(ctx context.Context, leader statement.BrokerName) (uint64, error)
-	// Sum asks a broker for the running checksum of the given number of events, all of which it must have. It returns
-	// ErrNoSums if that broker's release is too old to have checksums. The leader must answer without first confirming
-	// its leadership, because it may lack a majority until the caller has caught up.
+	// Sum asks the leader for the running checksum of its log after the given number of events. The leader must have at
+	// least that many. Sum returns ErrNoSums if the leader's release is too old to have checksums.
+	//
+	// The leader must answer without first having a majority confirm its leadership. The caller is still catching up,
+	// and without the caller there may be no majority.
 	Sum(ctx context.Context, leader statement.BrokerName, events uint64) (statement.Hash, error)
 	// Status asks any broker for its status, and for the policy revisions that it knows after the given one.
 	Status(ctx context.Context, name statement.BrokerName, revision uint64) (Status, error)
 	// Events asks any broker for committed events from index on, in order. It may return fewer than it has. Like Sum,
 	// it returns carryover.ErrArchived for events that the broker has dropped.
 	Events(ctx context.Context, from statement.BrokerName, index uint64) ([][]byte, error)
-	// Carryover asks any broker for its archive snapshot and the operator's signed message that authorises it. It sets
-	// its own deadline.
+	// Carryover downloads a broker's archive snapshot, and the message in which an operator signed that snapshot. It
+	// applies its own timeout, so ctx needs no deadline.
 	Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error)
 }
 
 // outbound is how raft reaches other brokers. A broker's name is its address. Every connection begins with a handshake.
 type outbound struct {
 	Network
-	*idleListener // raft requires a listener, but Transport accepts the connections
+	*idleListener // a dummy listener to satisfy raft's interface; Transport accepts the real connections
 	admission     *Admission
 }
 
@@ -92,9 +96,11 @@ func (address) Network() string { return "broker" }
 
 func (a address) String() string { return string(a) }
 
-// AppendEntriesPipeline disables pipelining, so requests are sent one at a time. Raft's pipeline can lose the goroutine
-// that reads responses when a follower rejects a request. That follower then gets no more entries from this leader,
-// while heartbeats keep it from starting an election.
+// AppendEntriesPipeline tells raft that pipelining is not supported, so that requests are sent one at a time.
+//
+// This avoids a bug in raft. When a follower rejects a pipelined request, the goroutine that reads responses can exit.
+// The follower then gets no more entries from this leader. It still gets heartbeats, so it never starts an election
+// either.
 func (*Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }

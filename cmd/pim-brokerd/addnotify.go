@@ -69,8 +69,10 @@ func addNotify(ctx context.Context, name, url string, mentions map[string]string
 	return nil
 }
 
-// writeDestination saves a URL as a systemd credential, and lists it in broker.yaml. It writes each file before the one
-// that refers to it, so the broker can start at any point. Repeating it replaces only the URL.
+// writeDestination adds a notification destination. It saves the URL as a systemd credential, and refers to that
+// credential in broker.yaml. Calling it again with the same name replaces only the URL.
+//
+// Each file is written before any file that refers to it, so the broker can still start if this is interrupted.
 func writeDestination(settingsFile, dropIns, name, url string, mentions map[string]string) error {
 	credential := "notify-" + name
 	if url == "" {

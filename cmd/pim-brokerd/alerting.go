@@ -31,7 +31,7 @@ type oversight struct {
 	*member
 	started  statement.Time
 	counts   metrics.Events
-	lines    chan summary.Event // queue for the journal, which may hang
+	lines    chan summary.Event // events to write to the systemd journal; queued because writing may block
 	dropped  atomic.Uint64
 	history  history.Runner
 	notifier *notify.Notifier
@@ -59,12 +59,12 @@ func (o *oversight) exporter(srv *server.Server, decisions metrics.TimedCluster)
 	return broker.Exporter(o.config.Metrics, o.log)
 }
 
-// loggedFor limits which events from before startup are written to the journal: only those of the last hour. Without
-// the limit, rebuilding the index of the audit log would log all old events again.
+// loggedFor is how long before the broker's start an event may have happened and still be written to the systemd
+// journal. Rebuilding the audit log's index replays all events, so without this limit they would all be logged again.
 const loggedFor statement.Seconds = 3600
 
-// tell counts an event or alert, and queues it for the journal. Reports that belong to no grant are left out: ten
-// thousand hosts send them daily.
+// tell counts an event or alert in the metrics, and queues it for the systemd journal. Host reports that are not about
+// a grant are kept out of the journal, because every host sends some daily, and there may be ten thousand hosts.
 func (o *oversight) tell(row summary.Event) {
 	if row.At >= o.started {
 		o.counts.Count(row)

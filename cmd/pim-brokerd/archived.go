@@ -15,7 +15,8 @@ import (
 	"pim-ssh/broker/server/publish"
 )
 
-// tileTimeout is how long another broker may take to send a tile. A host may be waiting for it.
+// tileTimeout is how long another broker may take to send a tile, one of the files of the audit log's Merkle tree. It
+// is short because a host's request may be waiting for the tile.
 const tileTimeout = 2 * time.Second
 
 // readers implements cluster.Readers for the components that must finish with events before they are dropped.
@@ -28,8 +29,8 @@ type readers struct {
 // Needs returns an error if a notification destination or SIEM export still needs any of the first size events.
 func (r readers) Needs(size uint64) error { return r.notifier.Needs(size) }
 
-// Release prepares for dropping the first size events. The audit log's publisher and its index (the history) save to
-// disk everything that they have computed from those events.
+// Release is called before the events with indexes below size are deleted. It makes two components save to disk what
+// they have computed from those events: the publisher of the audit log, and the history (alerts and search index).
 func (r readers) Release(ctx context.Context, size uint64) error {
 	if err := r.publisher.Release(ctx, size); err != nil {
 		return err
@@ -62,7 +63,8 @@ func (m *member) others() (all []policy.Broker) {
 	return all
 }
 
-// othersTiles yields the other brokers' copies of a tile.
+// othersTiles asks each other broker in turn for a tile, one of the files of the audit log's Merkle tree, and yields
+// every copy that it receives.
 func (m *member) othersTiles(path string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for _, other := range m.others() {
@@ -76,8 +78,8 @@ func (m *member) othersTiles(path string) iter.Seq[[]byte] {
 	}
 }
 
-// othersHistories asks each other broker in turn for an export of its history, which includes the state of the alert
-// rules, and yields the responses.
+// othersHistories asks each other broker in turn for the data that package history has derived from the audit log, such
+// as the state of the alert rules. It yields each response.
 func (m *member) othersHistories(ctx context.Context, first uint64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for _, other := range m.others() {

@@ -96,8 +96,8 @@ func (k *configCheck) destinations(setting string, results []notify.Checked) {
 	}
 }
 
-// report records a non-nil error against the setting at the given YAML path. A file that only root can read is not a
-// mistake, because the broker runs as root.
+// report records err, unless it is nil, as a mistake in the setting at the given YAML path. If we are not root, a
+// permission error becomes only a note, because the broker itself runs as root and can read the file.
 func (k *configCheck) report(err error, keys ...any) {
 	switch {
 	case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:

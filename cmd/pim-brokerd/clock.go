@@ -6,6 +6,6 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// clock returns the current time for the whole broker. It has its own file, so that the tests that simulate a company
-// can replace the file at build time and control the time.
+// clock returns the current time for the whole broker. It is alone in this file so that tests can control the time, by
+// replacing the file at build time (see cmd/pim-ssh/companybrokers_test.go).
 func clock() statement.Time { return statement.TimeOf(time.Now()) }

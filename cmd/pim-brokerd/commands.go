@@ -112,8 +112,9 @@ func commandLine() program.CommandLine {
 	}
 }
 
-// commandsOn returns the command line for the given operating system. On systems other than Linux, only dev, preflight
-// and check-config work. A real broker could not reserve disk space there, or notice a lost host in time.
+// commandsOn returns the commands for the given operating system. On systems other than Linux, all commands fail except
+// dev, preflight and check-config. A production broker needs Linux to reserve disk space, and to notice quickly that a
+// host has disconnected.
 func commandsOn(system string) program.CommandLine {
 	line := commandLine()
 	if system == "linux" {

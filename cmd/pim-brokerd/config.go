@@ -42,8 +42,11 @@ type config struct {
 	Name   statement.BrokerName `yaml:"name"`   // the broker's name in the policy; default: the name saved by init
 	Listen string               `yaml:"listen"` // host:port
 	Dir    string               `yaml:"dir"`
-	CA     string               `yaml:"ca"`  // a private key file, or agent:SOCKET#SHA256:…; default: what init made
-	Log    string               `yaml:"log"` // like CA, for the key that signs checkpoints of the audit log
+	// CA is the location of the SSH CA's private key: a file path, or agent:SOCKET#SHA256:… for an ssh-agent. The
+	// default is the file that `pim-brokerd init` created.
+	CA string `yaml:"ca"`
+	// Log is the location of the key that signs the audit log's checkpoints. It has the same format as the CA field.
+	Log string `yaml:"log"`
 
 	Notify  []notify.Address `yaml:"notify"`
 	Feed    []notify.Feed    `yaml:"feed"`

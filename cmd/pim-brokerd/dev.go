@@ -49,12 +49,15 @@ const devPolicySeconds = 90 * 24 * 3600
 // devPeople are the users in dev.yaml. Each gets a key in DIR/keys.
 var devPeople = []statement.Person{"alice", "erin", "bob", "carol", "gwen", "dave", "frank", "mallory"}
 
-// devCommand runs a throwaway deployment with a single broker. Scripts run it without the guided tour, and rely on two
-// things: the deployment starts with no requests or reports, and the contents of DIR/ready are printed to stdout.
+// devCommand runs a throwaway deployment with a single broker.
+//
+// Scripts run it without the guided tour, and depend on how it then behaves. The deployment must start with no requests
+// or host reports, and the connection details in the file DIR/ready must also be printed to stdout.
 func devCommand(flags *flag.FlagSet) program.Action {
 	dir := flags.String("dir", "", "keep the trial in `DIR` (default: a temporary directory that is removed on exit)")
 	listen := flags.String("listen", "127.0.0.1:0", "listen on `HOST:PORT`; port 0 picks a free port")
-	// Check stdin too, because a trial that a script starts in the background may still have the terminal as stdout.
+	// The tour is on by default only for interactive use. Checking stdout is not enough, because a process that a
+	// script starts in the background may still have the terminal as its stdout.
 	isInteractive := term.IsTerminal(syscall.Stdin) && term.IsTerminal(syscall.Stdout)
 	tour := flags.Bool("tour", isInteractive, "simulate the hosts and print a tour, as on a terminal")
 	return func(ctx context.Context, _ []string) error {
@@ -102,7 +105,7 @@ func devCommand(flags *flag.FlagSet) program.Action {
 	}
 }
 
-// deployment is everything dev keeps under one directory.
+// deployment is the throwaway deployment that `pim-brokerd dev` runs. All of its files are under dir.
 type deployment struct {
 	dir      string
 	listener net.Listener
@@ -206,7 +209,8 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 // start starts the simulated hosts once the broker is ready. It then prints the guided tour or, without a tour, the
 // broker's address and the paths of the policy and keys.
 func (d *deployment) start(ctx context.Context) error {
-	os.Unsetenv("PIM_SSH_PROXY") // this broker is on loopback, where a company's proxy cannot reach it
+	// Ignore the user's proxy setting, because a proxy could not reach this broker on the loopback address.
+	os.Unsetenv("PIM_SSH_PROXY")
 	for name := range devHosts {
 		if err := d.startHost(ctx, name); err != nil {
 			return fmt.Errorf("host %s: %w", name, err)

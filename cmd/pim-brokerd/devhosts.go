@@ -21,8 +21,9 @@ import (
 	"pim-ssh/certs/signer"
 )
 
-// devHosts maps the trial's hosts to their tier labels. Their identity keys are in DIR/hosts. They are simulated only
-// during the guided tour, so that otherwise a test can connect as one of them.
+// devHosts maps each host of `pim-brokerd dev` to the value of its "tier" label. The hosts' identity keys are in
+// DIR/hosts. The hosts are simulated only during the guided tour. Without the tour they stay offline, so a test can
+// connect as one of them.
 var devHosts = map[statement.HostName]string{"db1": "db", "web1": "web"}
 
 // devHostVersion is the agent version that simulated hosts report.
@@ -39,7 +40,8 @@ type devHost struct {
 	statuses hoststate.Feed
 }
 
-// startHost enrols a host unless an earlier run did. For the tour, it then simulates the host until ctx ends.
+// startHost enrols a host, unless an earlier run of `pim-brokerd dev` already did. If the guided tour is on, it then
+// simulates the host's agent in the background until ctx ends.
 func (d *deployment) startHost(ctx context.Context, name statement.HostName) error {
 	path := filepath.Join(d.dir, "hosts", string(name))
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -81,7 +83,7 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 	return err
 }
 
-// enrol enrols the host with a token that dave signs.
+// enrol registers the simulated host with the broker. Its enrolment token is signed by dave, the trial's operator.
 func (h *devHost) enrol(ctx context.Context) error {
 	once, onceKey, err := statement.Ed25519.NewKey(rand.Reader)
 	if err != nil {
@@ -109,7 +111,8 @@ func (h *devHost) enrol(ctx context.Context) error {
 	}, onceSigner, h.identity)
 }
 
-// repeat runs a step again and again until ctx ends, so the host also recovers after the computer has slept.
+// repeat calls step in a loop until ctx ends, and only logs errors. The simulated host therefore recovers from
+// failures, for example after the user's computer was suspended.
 func (h *devHost) repeat(ctx context.Context, step func(context.Context) error) {
 	for ctx.Err() == nil {
 		if err := step(ctx); err != nil {

@@ -68,7 +68,8 @@ func exportCommand(flags *flag.FlagSet) program.Action {
 	}
 }
 
-// export writes what the disk holds to a new file, signed with this broker's log key and verified as an auditor would.
+// export writes the audit log from this broker's disk to a new backup file. It first verifies the events as an auditor
+// would, and signs a checkpoint for them with this broker's log key.
 func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage.Salvaged, error) {
 	found, err := storage.Salvage(c.Dir)
 	if err != nil {

@@ -13,11 +13,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// invitationFile marks a broker that pim-brokerd setup has prepared and that has no policy yet. The file is removed
-// before the broker starts serving, so while it exists the broker's data is unused.
+// invitationFile is the file that `pim-brokerd setup` creates to mark a broker that is waiting for its first policy. It
+// is removed before the broker starts serving. So as long as it exists, the broker's data has never been used.
 const invitationFile = "invitation"
 
-// invitation holds what a broker needs to verify the last join code that setup printed. It contains no secret.
+// invitation is the content of invitationFile. It lets the broker verify the join code that `pim-brokerd setup` last
+// printed, but does not contain the code or any other secret.
 type invitation struct {
 	Verifier statement.Hash `json:"verifier"`
 	Expires  statement.Time `json:"expires"`
@@ -41,7 +42,8 @@ func readInvitation(dir string) (invitation, error) {
 	return i, nil
 }
 
-// invitedAddress returns the address that the last setup gave a waiting broker, or "".
+// invitedAddress returns the --address that was passed to the last `pim-brokerd setup`. It returns "" if the broker is
+// not waiting for its first policy.
 func invitedAddress(dir string) string {
 	i, _ := readInvitation(dir)
 	return i.Address

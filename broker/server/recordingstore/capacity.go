@@ -18,8 +18,10 @@ import (
 
 // Limits is "recordings" in broker.yaml. A zero field means its default.
 type Limits struct {
-	Quota     Size `yaml:"quota"`      // total for all recordings; default: half of the file system
-	HostShare Size `yaml:"host_share"` // how much one host may upload per day, or at once; default: 1 GiB
+	Quota Size `yaml:"quota"` // total for all recordings; default: half of the file system
+	// HostShare is how much one host may upload per day. The host may use the whole amount in one burst. The default is
+	// 1 GiB.
+	HostShare Size `yaml:"host_share"`
 	LeaveFree Size `yaml:"leave_free"` // space kept free for Raft; default: a tenth of the disk, at most 2 GiB
 }
 
@@ -40,8 +42,9 @@ func (s *Size) UnmarshalText(text []byte) error {
 
 const (
 	block      = 4 << 10 // disk space used by a directory or by the smallest file
-	pieceExtra = 300     // bytes of overhead per chunk: its line prefix and its journal line
-	// A chunk counts this many times against its host's allowance when the store is over 80% full.
+	pieceExtra = 300     // extra bytes on disk per chunk, for metadata in the recording's file and in the journal
+	// tightFactor slows down uploads when the store is over 80% full. Each byte then uses up this many bytes of the
+	// host's daily upload limit.
 	tightFactor = 100
 )
 
@@ -84,9 +87,11 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// checkRoom returns an error if the given number of bytes does not fit. Otherwise it charges them to the host's
-// allowance, if a host is given. The last fifth of the capacity is reserved for hosts that send little, so that one
-// host cannot crowd out the others by using its full allowance for months.
+// checkRoom returns an error if the store has no space for cost more bytes. If host is set, it also charges those bytes
+// to the host's daily upload limit, and fails if that is used up.
+//
+// The limit becomes much stricter once the store is 80% full. This saves the remaining space for hosts that send
+// little, even if another host has uploaded its maximum for months.
 func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	u := s.Usage()
 	if cost > u.Room {
@@ -116,8 +121,8 @@ func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	return nil
 }
 
-// forgetWholeShares deletes the limiters that have refilled completely. Otherwise they would accumulate as pool hosts
-// come and go.
+// forgetWholeShares deletes the upload rate limiter of each host whose full daily share is available again. Otherwise
+// the map would keep growing as short-lived hosts come and go.
 func (s *Store) forgetWholeShares() {
 	s.sharesMu.Lock()
 	defer s.sharesMu.Unlock()

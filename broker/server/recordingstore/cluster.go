@@ -23,7 +23,9 @@ type Cluster struct {
 	Peers  *api.Peers
 	Others func() map[statement.BrokerName]policy.Broker // returns all brokers except this one
 
-	second atomic.Int64 // index of the broker that last accepted a second copy; Put tries it first
+	// Put copies each chunk to one other broker. This is the index of the broker that accepted the last copy, which Put
+	// tries first next time.
+	second atomic.Int64
 
 	mu     sync.Mutex // guards the map below
 	behind map[statement.BrokerName]int64
@@ -85,7 +87,8 @@ func (c *Cluster) Pieces(ctx context.Context, r api.Recording, after api.PieceKe
 
 	var lists []list[api.StoredPiece]
 	for _, page := range pages {
-		// Verify each hash, because a forged chunk with a genuine chunk's key would displace it in the merge.
+		// Discard any chunk whose contents do not match the hash in its key. The merge below keeps one chunk per key,
+		// so a forged chunk could otherwise replace the genuine one.
 		valid := slices.DeleteFunc(page.Pieces, func(p api.StoredPiece) bool {
 			data, err := p.Piece.Encode()
 			return err != nil || statement.HashOf(data) != p.Key.Sum || p.Key.Compare(after) <= 0
@@ -100,7 +103,8 @@ func (c *Cluster) Pieces(ctx context.Context, r api.Recording, after api.PieceKe
 	return api.Pieces{Pieces: all.items, More: all.more, Unanswered: unanswered}, err
 }
 
-// askAll returns the pages of all brokers that answer, and the names of the rest. It fails if none answers.
+// askAll runs a query on all brokers, calling here() for this broker and there() for each other one. It returns a page
+// of results from each broker that answered, and the names of those that did not. It fails if none answered.
 func askAll[P api.Recordings | api.Pieces](ctx context.Context, c *Cluster, here func() (P, error),
 	there func(context.Context, policy.Broker) (P, error)) (pages []P, unanswered []statement.BrokerName, err error) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
@@ -140,8 +144,9 @@ type list[T any] struct {
 	more  bool
 }
 
-// merge returns the sorted union of lists. If a list was truncated, the result is also cut off after that list's last
-// item, because later items could be missing from the union.
+// merge returns the sorted union of lists. If a list was truncated, the result ends at that list's last item, so that
+// it has no gaps. For example, a truncated [1 3] and a complete [2 5] give [1 2 3], because the first list might
+// continue with 4.
 func merge[T any](lists []list[T], compare func(a, b T) int) (all list[T]) {
 	for _, l := range lists {
 		all.items = append(all.items, l.items...)

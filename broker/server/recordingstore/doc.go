@@ -7,10 +7,13 @@
 //	journal/DAY.RANDOM               one line for each chunk received on that day, by the brokers' clocks
 //	keep.json, copied.json           the retention period, and how far other brokers' journals have been copied
 //
-// A listing reads only the folders that it returns. Expiry and repair read the journals, so their cost depends on what
-// was added or removed, and they never rely on a time in a chunk's header.
+// Listing recordings reads only the folders that hold the results. Expiry and repair find chunks through the journals,
+// so their cost depends only on how many chunks were added or removed. They never rely on a time that a host wrote in a
+// chunk's header.
 //
-// A Cluster combines a Store with the other brokers. It writes each chunk to two disks, answers queries from all of
-// them, and copies missing chunks. Nothing here grants access or is trusted: readers verify chunks against their hashes
-// in the audit log. Read store.go first, then cluster.go.
+// A Cluster combines this broker's Store with those of the other brokers. It writes each chunk to two brokers, gathers
+// query results from all brokers, and copies missing chunks.
+//
+// This package grants no access and need not be trusted, because clients verify chunks against their hashes in the
+// audit log. Read store.go first, then cluster.go.
 package recordingstore

@@ -18,9 +18,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// keepInForce returns the retention period that currently applies. When the policy shortens the period, this broker
-// waits policy.ShorterKeepDelay, counted from when it first saw the change. It waits even if it is a new broker, or was
-// restored to an earlier policy. The current period and the pending change are stored in keep.json.
+// keepInForce returns the retention period that currently applies to recordings.
+//
+// If the policy shortens the period, the change takes effect only policy.ShorterKeepDelay after this broker first sees
+// it. That delay also applies on a new broker, and after a restore to an earlier policy. The current period and the
+// pending change are stored in keep.json.
 func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed statement.Time) (statement.Seconds, error) {
 	path := filepath.Join(s.config.Dir, "keep.json")
 	var stored policy.Retention
@@ -28,8 +30,8 @@ func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed state
 		s.noteDamage(path)
 		stored = policy.Retention{Keep: policy.MaxKeep}
 	}
-	// Start the delay at the time that most brokers agree on. This broker's clock may be behind, which would shorten
-	// the delay.
+	// A shorter retention period takes effect after a delay. Count that delay from the time that most brokers' clocks
+	// have reached. This broker's own clock may be behind, and counting from it would end the delay too soon.
 	is := cmp.Or(stored, policy.Retention{Keep: longest}).Follow(wanted, agreed)
 	if is == stored {
 		return is.At(now), nil
@@ -43,14 +45,16 @@ func (s *Store) expired(received statement.Time) bool { return int64(received) <
 // Expire deletes the chunks of each day that is past the retention period, and frees idle caches. Only one call may run
 // at a time.
 //
-// Its arguments are the current retention period, the longest period in any policy revision, and a time that most
-// brokers' clocks have reached. Using that time keeps one wrong clock from causing a deletion.
+// The argument keep is the current policy's retention period, and longest is the longest period in any revision. The
+// argument agreed is a time that most brokers' clocks have reached. A chunk must have expired by that time too, so that
+// one wrong clock cannot cause a deletion.
 func (s *Store) Expire(ctx context.Context, keep, longest statement.Seconds, agreed statement.Time) error {
 	s.forgetIdle()
 	s.forgetWholeShares()
 	s.agreed.Store(int64(agreed))
 	now := min(agreed, s.config.Now())
-	keep, failed := s.keepInForce(keep, longest, now, agreed) // continue on error: expiry must work on a full disk
+	// Carry on if the retention period cannot be saved, because old chunks must be deleted even when the disk is full.
+	keep, failed := s.keepInForce(keep, longest, now, agreed)
 	s.keptFrom.Store(int64(dayOf(now.Add(-keep))))
 	for name := range s.Journals() {
 		if day, _ := dayIn(name); s.expired(day) {
@@ -60,8 +64,9 @@ func (s *Store) Expire(ctx context.Context, keep, longest statement.Seconds, agr
 	return failed
 }
 
-// expireJournal deletes the expired chunks of the recordings in a journal, and then the journal itself. It also covers
-// all recordings that began on that day, in case the journal has lost lines.
+// expireJournal deletes the expired chunks of every recording that a journal lists, and then deletes the journal. In
+// case the journal has lost lines, it also deletes the expired chunks of all recordings that began on the journal's
+// day.
 func (s *Store) expireJournal(ctx context.Context, name string, day statement.Time) (failed error) {
 	for offset, more := int64(0), true; more && ctx.Err() == nil; {
 		page, err := s.Journal(name, offset)

@@ -27,8 +27,10 @@ type entry struct {
 	span
 }
 
-// shard caches the indexes of a subset of the recordings. Its lock is held for all access to their files. A writer
-// holds it from writing the journal line until the chunk is on disk, so a reader of the journal always finds the chunk.
+// shard caches the indexes of a subset of the recordings. Its lock is held for all access to those recordings' files.
+//
+// A writer first lists a new chunk in the journal and then stores it, holding the lock across both steps. Anyone who
+// sees the journal line therefore finds the chunk too.
 type shard struct {
 	mu    sync.Mutex
 	files map[api.Recording]*file
@@ -84,7 +86,7 @@ func (s *Store) current(r api.Recording, known *file) (*file, error) {
 	return f, err
 }
 
-// idleAfter is the time without use after which an index is dropped.
+// idleAfter is how long a recording's index stays in the cache after its last use.
 const idleAfter statement.Seconds = 120
 
 // Limits on the cached indexes. If a recording's index is not cached, its whole file is read for each new chunk.

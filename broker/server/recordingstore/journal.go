@@ -14,9 +14,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// journals record which chunks were received on each day. A process only writes to journals that it created, and each
-// has a random name. An offset into a journal therefore stays valid after a crash, and after a disk is replaced or
-// restored.
+// journals manages the journal files, which list the chunks that were received on each day.
+//
+// Each file has a random name, and only the process that created it writes to it. So an offset that another broker has
+// saved for a file stays valid, even after this broker crashes or its disk is replaced or restored.
 type journals struct {
 	dir string
 
@@ -57,7 +58,8 @@ func (js *journals) open(dir string) error {
 	return err
 }
 
-// readEnd loads the journal's size, and the running total from its last intact line.
+// readEnd sets j.size and j.total from the journal file. It reads only the end of the file, because the last intact
+// line holds the total disk usage of the journal's chunks.
 func (j *journal) readEnd(path string) error {
 	in, err := os.Open(path)
 	if err != nil {
@@ -74,8 +76,8 @@ func (j *journal) readEnd(path string) error {
 	return err
 }
 
-// note durably appends journal lines for chunks received on one day, then calls write() to store the chunks. On
-// failure, the chunks do not count towards disk usage.
+// note lists chunks in the journal, syncs it, and then calls write() to store the chunks themselves. They must all have
+// been received on the same day. If everything succeeds, cost bytes are added to the store's disk usage.
 func (js *journals) note(r api.Recording, pieces []Verified, cost int64, write func() error) error {
 	j, out, err := js.append(r, pieces, cost)
 	if err != nil {

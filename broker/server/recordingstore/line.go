@@ -14,13 +14,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// line is one line of a recording or journal file, in the format "CRC VALUE NUMBER SUM REST". Each line has its own
-// checksum, so damage loses only the affected lines.
+// line describes one chunk, in either a recording file or a journal file. On disk it has the form "CRC value key.Number
+// key.Sum rest". Each line has its own CRC, so the other lines stay readable if one is corrupted.
 type line struct {
-	// In a recording file, value is when the chunk was received. In a journal, it is the running total of bytes used.
+	// In a recording file, value is the time at which the chunk was received. In a journal, value is the disk space
+	// used by all chunks that the journal has listed so far, in bytes.
 	value int64
 	key   api.PieceKey
-	// In a recording file, this is the chunk's JSON. In a journal, it is the recording's name.
+	// rest is the last part of the line: the chunk's JSON in a recording file, or the recording's name in a journal.
 	rest []byte
 }
 
@@ -64,7 +65,8 @@ func scanLines(f io.ReaderAt, part span, take func(line, span) bool) (end int64,
 		at := span{end, int64(len(data))}
 		end += at.length
 		if l, whole := parseLine(data); !whole {
-			damaged = damaged || len(data) > 1 // empty lines are normal: each write starts with a newline
+			// An empty line is not a sign of corruption, because every write to the file starts with a newline.
+			damaged = damaged || len(data) > 1
 		} else if !take(l, at) {
 			return end, damaged, nil
 		}

@@ -27,8 +27,8 @@ const (
 type copied map[statement.BrokerName]progress
 
 type progress struct {
-	// Rechecked is the day on which this broker last looked for journals to copy again from the start. Each journal is
-	// due for that every recheckDays.
+	// Rechecked is the day on which this broker last checked whether any journal is due to be reread. Each journal is
+	// reread from its start every recheckDays days.
 	Rechecked statement.Time `json:"rechecked"`
 	Offsets   api.Journals   `json:"offsets"`
 }
@@ -68,7 +68,7 @@ func (c *Cluster) Behind() map[statement.BrokerName]int64 {
 	return maps.Clone(c.behind)
 }
 
-// follow copies the missing chunks that another broker's journals list, starting with the newest journal.
+// follow reads another broker's journals, newest first, and copies the listed chunks that this broker lacks.
 func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) (is progress, behind int64, failed error) {
 	ctx, cancel := context.WithTimeout(ctx, repairTime)
 	defer cancel()
@@ -122,8 +122,9 @@ func (c *Cluster) copyPage(ctx context.Context, from policy.Broker, journal stri
 	return page.Next, copying.Wait()
 }
 
-// copyPieces fetches the given chunks of a recording if this broker lacks them. It skips chunks that the other broker
-// has lost, since they are also in a third broker's journal.
+// copyPieces fetches the given chunks of a recording from another broker, unless this broker has them already. A chunk
+// that the other broker has lost is skipped. A third broker's journal lists that chunk too, so it can be copied from
+// there.
 func (c *Cluster) copyPieces(ctx context.Context, from policy.Broker, r api.Recording, keys []api.PieceKey) error {
 	err := cmp.Or(ctx.Err(), c.Store.withFile(r, func(f *file) error {
 		keys = slices.DeleteFunc(keys, func(key api.PieceKey) bool { _, has := f.find(key); return has })
@@ -136,7 +137,9 @@ func (c *Cluster) copyPieces(ctx context.Context, from policy.Broker, r api.Reco
 			after = api.PieceKey{Number: keys[0].Number}
 		}
 		if err := c.Store.checkRoom(2*pageBytes, ""); err != nil {
-			return err // otherwise a full broker would fetch and discard the same pages at each Repair
+			// Stop before downloading. Otherwise a broker without space would download and discard the same chunks at
+			// each Repair.
+			return err
 		}
 
 		var page api.Pieces

@@ -37,7 +37,9 @@ type Store struct {
 	shards   [1024]shard
 	indexed  atomic.Int64 // number of chunks in the shards' cached indexes
 	journals journals
-	folders  sync.RWMutex // read-locked to create a file and its folders; write-locked to remove folders
+	// This lock keeps a folder from being removed while a file is created in it. Creating takes the read lock, and
+	// removing takes the write lock.
+	folders  sync.RWMutex
 	keptFrom atomic.Int64 // the first day whose chunks have not expired
 	agreed   atomic.Int64 // a time that most brokers' clocks had reached at the last Expire
 
@@ -90,14 +92,16 @@ func verify(piece recording.Piece) (Verified, error) {
 	return Verified{Header: header, Signer: signer, key: key, json: data}, nil
 }
 
-// Put durably stores a chunk that was just received from its host. A duplicate changes nothing, and is not charged to
-// the host's share.
+// Put durably stores a chunk that was just received from its host. Storing the same chunk again changes nothing, and
+// does not count towards the host's daily upload limit.
 func (s *Store) Put(piece Verified) error {
 	piece.received = s.arrival()
 	r := api.RecordingOf(piece.Header)
 	return s.withFile(r, func(f *file) error {
 		if _, has := f.find(piece.key); has {
-			return syncFile(f.path) // the process that wrote the chunk may have been killed before syncing it
+			// The chunk is already in the file. Sync it anyway, because the process that wrote it may have been killed
+			// before syncing.
+			return syncFile(f.path)
 		}
 		if len(f.pieces) >= maxPieces {
 			return broker.Refusef(broker.Invalid, "", "recording %s has reached the limit of %d chunks", r.ID, len(f.pieces))
@@ -111,8 +115,8 @@ func (s *Store) Put(piece Verified) error {
 	})
 }
 
-// arrival returns the time at which a new chunk's retention period starts. It is never before the brokers' agreed time,
-// so that a slow clock cannot make the chunk expire early.
+// arrival returns the time at which a new chunk's retention period starts. That is the later of this broker's time and
+// the time that most brokers' clocks have reached, so a slow local clock cannot make the chunk expire early.
 func (s *Store) arrival() statement.Time { return max(s.config.Now(), statement.Time(s.agreed.Load())) }
 
 // putCopies stores chunks from another broker that are missing here, keeping their original time of receipt.
@@ -171,7 +175,7 @@ func (s *Store) write(r api.Recording, f *file, pieces []Verified, cost int64) e
 	switch {
 	case err != nil && f.size == 0:
 		return errors.Join(err, s.remove(r))
-	case err != nil: // after a failed fsync, the data is readable but may not be on disk
+	case err != nil: // Remove the new data, because after a failed fsync it would be readable without being safely on disk.
 		return errors.Join(err, out.Truncate(f.size))
 	}
 
@@ -184,8 +188,8 @@ func (s *Store) write(r api.Recording, f *file, pieces []Verified, cost int64) e
 	return nil
 }
 
-// openToWrite opens a recording's file for writing. For a new recording, it first durably creates the file and its
-// marker in grants/.
+// openToWrite opens a recording's file for writing. For a new recording, it first creates and syncs the file. It also
+// creates an empty marker file under grants/, through which recordings are found by grant ID.
 func (s *Store) openToWrite(r api.Recording, f *file) (*os.File, error) {
 	if f.size == 0 {
 		s.folders.RLock()
@@ -214,7 +218,8 @@ func (s *Store) create(path string) error {
 	return err
 }
 
-// remove deletes a recording's file, and also its folders and its marker in grants/ if no other recording needs them.
+// remove deletes a recording's file. If that leaves its folder empty, remove also deletes the folder, the marker file
+// under grants/ that points to it, and any empty parent folders.
 func (s *Store) remove(r api.Recording) error {
 	path := s.pathOf(r)
 	if err := atomicfile.RemoveNoSync(path); err != nil {
@@ -224,7 +229,7 @@ func (s *Store) remove(r api.Recording) error {
 	s.folders.Lock()
 	defer s.folders.Unlock()
 	if ignoreMissing(os.Remove(filepath.Dir(path))) != nil {
-		return nil // the grant has other recordings there
+		return nil // the folder still holds other recordings of the same grant
 	}
 	for _, path := range []string{filepath.Dir(filepath.Dir(path)), s.markOf(r)} {
 		for path != filepath.Clean(s.config.Dir) && ignoreMissing(os.Remove(path)) == nil {

@@ -51,7 +51,8 @@ func Start(d *brokertest.Deployment, now func() statement.Time) *Broker {
 	return &Broker{Node: node, API: handler, deployment: d}
 }
 
-// Listen opens a free port on loopback. It is a separate step because the policy must contain the broker's address.
+// Listen opens a free port on loopback. It is separate from Start, because a test must know the address, and put it in
+// the policy, before it starts the broker.
 func Listen(t testing.TB) net.Listener {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

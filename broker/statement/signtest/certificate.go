@@ -7,7 +7,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// SignCertificate is SignCert, but also signs a certificate without principals or with an empty one, as an attacker would.
+// SignCertificate is like ssh.Certificate.SignCert, but also signs a certificate that has no principals or an empty
+// principal. Tests use it to forge such certificates as an attacker would.
 func SignCertificate(c *ssh.Certificate, ca ssh.Signer) error {
 	principals := c.ValidPrincipals
 	if len(principals) > 0 && !slices.Contains(principals, "") {
@@ -16,7 +17,8 @@ func SignCertificate(c *ssh.Certificate, ca ssh.Signer) error {
 	c.SignatureKey = ca.PublicKey()
 	c.Signature = nil
 	unsigned := c.Marshal()
-	signature, err := ca.Sign(rand.Reader, unsigned[:len(unsigned)-4]) // without the length of the empty signature
+	// Leave out the last four bytes, which are the length prefix of the still empty signature field.
+	signature, err := ca.Sign(rand.Reader, unsigned[:len(unsigned)-4])
 	c.Signature = signature
 	return err
 }

@@ -19,7 +19,7 @@ import (
 //go:embed testdata/*.key
 var rsaKeys embed.FS
 
-// Key is a plain key pair whose private half may be written to a file.
+// Key is an ordinary SSH key pair, as opposed to a security key. Tests can write its private key to a file.
 type Key struct {
 	ssh.AlgorithmSigner
 	private crypto.PrivateKey

@@ -30,8 +30,8 @@ type Passkey struct {
 	party   string
 }
 
-// NewPasskey returns a passkey for a web origin, derived from name. Its signatures have the presence and verification
-// flags.
+// NewPasskey returns a passkey for a web origin. The same name always gives the same private key. Its signatures say
+// that the user was present and was verified.
 func NewPasskey(name, origin string) Passkey {
 	page, err := url.Parse(origin)
 	if err != nil {

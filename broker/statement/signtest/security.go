@@ -29,7 +29,8 @@ type SecurityKey struct {
 	counter uint32
 }
 
-// SecurityEd25519 returns the sk-ssh-ed25519 key for a name. It reports presence and verification.
+// SecurityEd25519 derives an sk-ssh-ed25519 key from name. Its signatures say that the user touched the key and was
+// verified.
 func SecurityEd25519(name string) SecurityKey {
 	seed := sha256.Sum256([]byte(name))
 	private := ed25519.NewKeyFromSeed(seed[:])
@@ -41,7 +42,8 @@ func SecurityEd25519(name string) SecurityKey {
 	return securityKey(private, public)
 }
 
-// SecurityECDSA returns the sk-ecdsa-sha2-nistp256 key for a name. It reports presence and verification.
+// SecurityECDSA derives an sk-ecdsa-sha2-nistp256 key from name. Its signatures say that the user touched the key and
+// was verified.
 func SecurityECDSA(name string) SecurityKey { return securityECDSA(ecdsaKey(name), application) }
 
 func securityECDSA(private *ecdsa.PrivateKey, application string) SecurityKey {

@@ -291,7 +291,7 @@ type stream struct {
 	size   int
 	last   time.Time // when the newest chunk is due; later chunks must not arrive earlier
 	ended  bool      // its writer closed it
-	unread bool      // its reader closed it
+	unread bool      // the reading side has closed the connection
 	lost   bool      // nothing arrives any more
 	moved  chan struct{}
 }
@@ -379,7 +379,8 @@ func (s *stream) take(p []byte, held bool) (int, time.Duration, chan struct{}, e
 	return n, 0, nil, nil
 }
 
-// waitForChange waits for a change, for at most wait, and fails at the deadline.
+// waitForChange blocks until one of the two channels is closed, or the duration "wait" has passed. It returns
+// os.ErrDeadlineExceeded if the deadline "before" comes first. A zero duration or deadline means no limit.
 func waitForChange(before time.Time, wait time.Duration, moved, changed chan struct{}) error {
 	var due, late <-chan time.Time
 	if wait > 0 {

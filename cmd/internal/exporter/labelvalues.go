@@ -2,8 +2,8 @@ package exporter
 
 import "sync"
 
-// maxLabelValues limits the distinct values of one metric label. It leaves ample room for all the finding IDs that
-// hosts can report.
+// maxLabelValues is how many distinct values one metric label may have. It is well above the number of different
+// problems ("findings") that hosts can report, whose IDs are used as label values.
 const maxLabelValues = 256
 
 // LabelValues limits the number of distinct values of a metric label, when other machines supply those values.

@@ -28,7 +28,7 @@ type Config struct {
 	Key    string `yaml:"key"`
 }
 
-// Server is one daemon's endpoints.
+// Server serves a daemon's /metrics, /healthz and /readyz endpoints over HTTP.
 type Server struct {
 	Config
 	Collectors []prometheus.Collector
@@ -37,7 +37,7 @@ type Server struct {
 }
 
 const (
-	timeout        = 10 * time.Second // so that an idle caller gives up its connection
+	timeout        = 10 * time.Second // HTTP timeout, so that an idle client cannot hold on to a connection
 	maxConnections = 16               // keeps unauthenticated clients from using up the daemon's file descriptors
 )
 

@@ -1,5 +1,5 @@
-// Package hinttest finds the commands that our hints, alerts, findings and help name, so that each program's tests can
-// parse them. Only tests import it.
+// Package hinttest finds the command lines that we suggest to users, in error hints, alerts, host findings and help
+// texts. Each program's tests use it to check that those commands are valid. Only tests import it.
 package hinttest
 
 import (
@@ -14,7 +14,7 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// Unknown stands for text that is only known when the program runs.
+// Unknown is the placeholder for a part of a suggested command that is filled in at run time, such as a %s.
 const Unknown = "§"
 
 // Hint is a command line that was found in a message or help text.
@@ -92,7 +92,8 @@ func (v anyValue) IsBoolFlag() bool {
 	return isBool
 }
 
-// CheckDaemon parses every hint that names a daemon. It runs none of them.
+// CheckDaemon checks that the daemon's command-line parser accepts every command that our messages suggest for it. The
+// commands are not run.
 func CheckDaemon(t *testing.T, daemon program.CommandLine) {
 	t.Helper()
 	for _, hint := range Find(t, daemon.Name) {

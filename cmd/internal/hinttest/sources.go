@@ -17,8 +17,8 @@ import (
 
 var folders = []string{"broker", "cluster", "cmd", "pam", "packaging/monitoring", "packaging/examples"}
 
-// frozen lists files that are not searched, because their messages can no longer change. Released rules versions write
-// them to the audit log, or users quote them in their policy tests.
+// frozen lists files that are not searched for suggested commands, because we can no longer change their messages.
+// Either released brokers write those exact messages to the audit log, or users' policy tests expect them.
 var frozen = []string{"broker/fsm/rules4.go", "broker/policy/simulate/formertexts.go"}
 
 // notHints lists, by file, strings that look like suggested commands but are not, and so are not checked.
@@ -29,7 +29,7 @@ var notHints = map[string][]string{
 	"cmd/pim-ssh/block/saved.go":   {"block"},
 	"cmd/pim-ssh/renew.go":         {"access renew"},
 	"cmd/pim-ssh/requests/end.go":  {"request"},
-	// These are strings from which keys are derived, and comments in generated files.
+	// These only look like commands. They are seeds for deriving keys, or comments in generated files.
 	"broker/policy/simulate/keys.go":     {"policy test"},
 	"broker/policy/simulate/provider.go": {"policy test"},
 	"cmd/pim-ssh/firstrun/policy.yaml":   {"access policy"},
@@ -40,7 +40,8 @@ var notHints = map[string][]string{
 
 var onlyForTests = regexp.MustCompile(`test/|testdata/|_test\.`)
 
-// Find returns the commands of a program in everything that we ship. The caller is a test in cmd/NAME.
+// Find searches the shipped source files for suggested commands that run the named program. It must be called from a
+// test in cmd/NAME, because it expects the repository's root at ../..
 func Find(t *testing.T, name string) (hints []Hint) {
 	t.Helper()
 	root := os.DirFS("../..")

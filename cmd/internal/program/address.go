@@ -7,7 +7,8 @@ import (
 	"net/netip"
 )
 
-// CheckAddress checks the form of an address in a settings file, which may be left out. It resolves no host name.
+// CheckAddress checks that an address from a settings file is empty or has the form HOST:PORT. It does not resolve the
+// host name.
 func CheckAddress(address string) error {
 	if address == "" {
 		return nil

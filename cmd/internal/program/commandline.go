@@ -165,7 +165,8 @@ func didYouMean(typed string, meant map[string]string) string {
 
 func isHelpFlag(arg string) bool { return arg == "--help" || arg == "-help" || arg == "-h" }
 
-// asksForHelp reports whether a help flag comes before "--". Help takes precedence over every mistake.
+// asksForHelp reports whether args has a help flag before any "--". If so, the help is shown even if the other
+// arguments are invalid.
 func asksForHelp(args []string) bool {
 	if end := slices.Index(args, "--"); end >= 0 {
 		args = args[:end]

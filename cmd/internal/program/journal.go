@@ -12,7 +12,8 @@ import (
 // alert is the log level for events that need immediate attention. It equals levelAlert in pam/report.
 const alert = slog.LevelError + 4
 
-// NewLog returns a logger that writes to standard error or, if that is the journal, to journald with fields.
+// NewLog returns a logger that writes to standard error. If standard error is connected to the systemd journal, it
+// sends entries directly to journald instead, with structured fields.
 func NewLog() *slog.Logger { return NewHostLog(func() string { return "" }) }
 
 // NewHostLog is NewLog for the agent. It adds the host's name to every journal entry.

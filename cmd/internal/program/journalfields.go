@@ -22,7 +22,7 @@ type withFields struct {
 // Enabled is true from slog.LevelInfo on.
 func (withFields) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
 
-// WithGroup changes nothing: no line has groups.
+// WithGroup returns h unchanged, because our log calls do not use slog groups.
 func (h withFields) WithGroup(string) slog.Handler { return h }
 
 // WithAttrs returns a handler that adds attrs to each line.
