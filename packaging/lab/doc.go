@@ -4,7 +4,6 @@
 //
 // The package has tests only, and no program imports it. The lab itself is a shell program: read lab, then machine.sh.
 //
-// Two kinds of lab are used:
-//   - fullLab: brokers, hosts and a desk where people use pim-ssh (fulllab_test.go)
-//   - hostLab: hosts without a broker, to which a test gives signed statements of its own deployment (hostlab_test.go)
+// There are two kinds of lab. A fullLab (fulllab_test.go) has brokers, hosts and the users' workstation, "desk". A
+// hostLab (hostlab_test.go) has hosts but no broker: the test signs the messages itself and gives them to the hosts.
 package lab

@@ -38,7 +38,8 @@ func (p page) roff(f footer) []byte {
 	var out strings.Builder
 	fmt.Fprintf(&out, "'\\\" t\n.TH %s %s %s \"pim-ssh %s\"\n", strings.ToUpper(p.name), p.section,
 		f.date.UTC().Format(time.DateOnly), f.version)
-	// No hyphenation, which would split names and paths, and no justification. groff resets both from HY and AD.
+	// Turn off hyphenation, which would split names and paths, and justification. Also set the variables HY and AD,
+	// because groff later restores these two settings from them.
 	fmt.Fprintf(&out, ".nr HY 0\n.nh\n.ds AD l\n.ad l\n.SH NAME\n%s \\- %s\n", p.name, p.summary)
 	r := renderer{md2man.NewRoffRenderer()}
 	document := blackfriday.New(blackfriday.WithExtensions(extensions)).Parse([]byte(p.body))

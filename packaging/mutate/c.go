@@ -48,7 +48,8 @@ func parseC(source []byte) ([]cNode, error) {
 	return open[0].inside, nil
 }
 
-// indexOf returns the place of the first of the tokens outside brackets, or len(nodes).
+// indexOf returns the index of the first node that is one of the tokens, or len(nodes) if there is none. It does not
+// look inside brackets.
 func indexOf(nodes []cNode, tokens ...string) int {
 	if i := slices.IndexFunc(nodes, func(n cNode) bool { return slices.Contains(tokens, n.text) }); i >= 0 {
 		return i
@@ -65,8 +66,8 @@ func splitAt(nodes []cNode, tokens ...string) [][]cNode {
 	return append([][]cNode{nodes[:i]}, splitAt(nodes[i+1:], tokens...)...)
 }
 
-// A cMutator finds the mutants of one C file, and wraps their expressions in the macros of switches.h.txt. It knows no
-// types, and expects the brackets that gcc's -Wparentheses demands.
+// A cMutator finds the mutants of one C file, and wraps their expressions in the macros of switches.h.txt. It works on
+// tokens, without type information. It assumes that the code has all the parentheses that gcc's -Wparentheses asks for.
 type cMutator struct {
 	target   *target
 	path     string
@@ -195,7 +196,8 @@ func (m *cMutator) expression(e []cNode) {
 	}
 }
 
-// operands drops each operand of && or || by forcing it to the operator's neutral value.
+// operands adds a mutant for each operand of && or ||. The mutant forces the operand to the neutral value (true for &&,
+// false for ||), as if the operand had been deleted.
 func (m *cMutator) operands(operands [][]cNode, neutral bool) {
 	for _, e := range operands {
 		m.force(e, m.text(e), "dropped", neutral)

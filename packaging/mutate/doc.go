@@ -1,13 +1,16 @@
-// Command mutate is `make mutate`: mutation testing of the code that can give access. It makes one small change (a
-// mutant) at a time and runs the tests. It fails if a mutant survives without a reason in survivors/, or if a reason
-// there matches no surviving mutant. It never changes a source file, and no program imports it.
+// Command mutate implements `make mutate`: mutation testing of the code that can give access. It makes one small change
+// (a mutant) at a time and runs the tests. A mutant is killed if a test fails, and otherwise survives. The command
+// fails if a surviving mutant has no explanation in survivors/, or if an explanation there matches no surviving mutant.
+// It never changes a source file, and no program imports it.
 //
 // Existing tools compile once per mutant, which is too slow for several thousand mutants on two cores. This one
 // compiles all mutants into the test binaries at once, through `go test -overlay`, and an environment variable selects
-// one. It first runs each top-level test without a mutant, and records which mutants would have changed a value in it.
-// A mutant then gets only those tests, until one fails: first those of its own package, then those of the packages in
-// users.txt. A mutant that no test reaches survives without a run. The tests in slow.txt never run, because every
-// survivor would cost a run of each.
+// one.
+//
+// It first runs each top-level test without a mutant, and records which mutants the test reaches, meaning that they
+// would have changed a value. For each mutant it then runs only the tests that reach it, until one fails. It starts
+// with the tests of the mutant's own package, and continues with the packages in users.txt. A mutant that no test
+// reaches survives without a run. The tests in slow.txt are never used, because they would run once for every survivor.
 //
 // The mutants are:
 //
@@ -23,9 +26,9 @@
 //   - nil for the error in `return f()` where f has several results
 //   - any for an `if err != nil` that only returns the error of an I/O call (see ioPackages)
 //
-// In C (c.go) the mutants are the conditions, the results of bool functions, the operands and the comparisons. Tests
-// compile that code themselves, so the sandbox shows them the mutated files and a gcc with a cache. Shell scripts are
-// not mutated.
+// In C (c.go), it mutates conditions, the results of bool functions, operands and comparisons. Tests compile the C code
+// themselves, so their sandbox replaces the C files with the mutated versions, and gcc with a caching wrapper. Shell
+// scripts are not mutated.
 //
 // A mutated test may run as root and remove or kill the wrong thing, so every test runs in a sandbox (sandbox.go).
 //

@@ -61,7 +61,8 @@ func checkReasonsFiles(top string, targets []*target) error {
 	return err
 }
 
-// readUsers returns, for each package, the other packages whose tests are tried on its mutants.
+// readUsers parses users.txt. The result maps each package to other packages that use it, whose tests are also run
+// against its mutants.
 func readUsers(path string) (map[string][]string, error) {
 	lines, err := readLines(path)
 	users := map[string][]string{}

@@ -22,7 +22,7 @@ const (
 type options struct {
 	top     string   // the module's directory
 	paths   []string // files and packages to mutate, relative to top; empty for all trusted files
-	trusted []string // the files that can give access
+	trusted []string // the source files in which a bug could give access; see packaging/trusted
 	force   bool
 	jobs    int
 }

@@ -13,7 +13,8 @@ import (
 // so it needs no test.
 var ioPackages = []string{"os", "io", "io/fs", "bufio", "net", "syscall", "golang.org/x/sys/unix"}
 
-// errorMakers are the names of functions that make an error and check nothing.
+// errorMakers are the names of functions that only construct an error, as opposed to functions that check something and
+// may return nil.
 var errorMakers = []string{"New", "Errorf", "Refuse"}
 
 var otherBoundary = map[token.Token]token.Token{
@@ -153,7 +154,7 @@ func (m *mutator) mutateError(e ast.Expr, stack []ast.Node) {
 	}
 }
 
-// mutateOrder moves the boundary of a comparison, and exchanges min and max.
+// mutateOrder adds mutants that swap < with <=, > with >=, and min with max.
 func (m *mutator) mutateOrder(e ast.Expr) {
 	switch e := e.(type) {
 	case *ast.BinaryExpr:
@@ -215,7 +216,7 @@ func underCondition(stack []ast.Node) bool {
 	return ok && s.Body == stack[last]
 }
 
-// callee returns what a call names, or nil.
+// callee returns the object that is called in f() or x.f(). It returns nil for any other form of call.
 func (m *mutator) callee(call *ast.CallExpr) types.Object {
 	switch f := call.Fun.(type) {
 	case *ast.Ident:

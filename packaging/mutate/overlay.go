@@ -14,7 +14,7 @@ import (
 
 const (
 	overlayFile = workDir + "/overlay.json"
-	gccDir      = workDir + "/gcc" // first in the PATH of tests if C is mutated
+	gccDir      = workDir + "/gcc" // holds a gcc wrapper, which comes first in the tests' PATH if C is mutated
 	gccCache    = gccDir + "/cache"
 )
 
@@ -33,7 +33,8 @@ type edit struct {
 	text     string
 }
 
-// applyEdits keeps the order of insertions at the same place, so outer expressions must be edited first.
+// applyEdits returns source with the edits applied. Insertions at the same offset keep their order, so the edit for an
+// outer expression must be listed before those for the expressions inside it.
 func applyEdits(source []byte, edits []edit) []byte {
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Or(a.from-b.from, a.to-b.to) })
 	var out []byte

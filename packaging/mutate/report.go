@@ -24,7 +24,8 @@ func report(out io.Writer, targets []*target) error {
 		unused := maps.Clone(t.reasons)
 		for _, m := range t.mutants {
 			switch {
-			// The mutant's file is not trusted code, so an entry for it in survivors/ is reported as stale.
+			// The whole package was selected but this mutant was not, so its file is not trusted code. Leave any
+			// survivors/ entry for it in the unused map, which reports the entry as stale.
 			case !m.selected && t.whole:
 				continue
 			case !m.selected:

@@ -9,8 +9,8 @@ import (
 	"os"
 )
 
-// A result is what is known about a mutant. Its key contains a hash of the function's text and no file or line, so it
-// stays valid until the function changes.
+// A result is the saved outcome of testing a mutant. Key contains a hash of the mutated function's text, rather than a
+// file name or line number, so the result stays valid until that function changes.
 type result struct {
 	Key               string
 	KillerDir, Killer string            // the test that failed, if any
@@ -21,7 +21,7 @@ type result struct {
 // results is a file with one result per line. If several lines have the same key, the last wins.
 type results struct {
 	file  *os.File
-	byKey map[string]result // as they were before this run
+	byKey map[string]result // the results of earlier runs; this run does not update the map
 }
 
 func openResults(path string) (*results, error) {

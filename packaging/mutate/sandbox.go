@@ -51,7 +51,8 @@ type outcome struct {
 	cpu, wall time.Duration
 }
 
-// run starts this program again as the first process of the namespaces. When that ends, the kernel kills all others.
+// run runs the sandbox's command. It re-executes this program as PID 1 of new namespaces, so when that process exits,
+// the kernel kills everything else in the sandbox.
 func (s sandbox) run() (_ outcome, err error) {
 	spec, err := json.Marshal(s)
 	if err != nil {
@@ -102,7 +103,8 @@ func (b *limitedBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// becomeSandboxIfAsked does not return in a process that sandbox.run started.
+// becomeSandboxIfAsked checks whether sandbox.run started this process. If so, it sets up the sandbox, runs the command
+// and exits. Otherwise it does nothing.
 func becomeSandboxIfAsked() {
 	spec := os.Getenv(sandboxVariable)
 	if spec == "" || os.Getpid() != 1 {
@@ -171,7 +173,8 @@ func (s sandbox) mountAll() error {
 			}
 		}
 	}
-	// keep copies a mount as it is now, and returns a function that attaches the copy.
+	// keep clones the mount at the path "from" in its current state. It returns a function that mounts the clone at the
+	// path "to".
 	keep := func(from, to string) func() {
 		var fd int
 		step(from, func() (err error) {

@@ -27,7 +27,7 @@ type test struct {
 	// reached has one byte for each mutant ID of each target, which is nonzero if the test reaches that mutant. It is
 	// nil if the test failed on unmutated code.
 	reached map[*target][]byte
-	success float64 // rises when it kills a mutant, and falls when it does not
+	success float64 // a score that rises when this test kills a mutant, and falls when it does not
 }
 
 // testSources returns the text of a package's test files.

@@ -40,7 +40,8 @@ type mutant struct {
 	result   result
 }
 
-// label names the target in file names and in the variable that selects a mutant.
+// label returns the target's directory with dashes for slashes, as in "pam-agent". It is used in file names and in
+// $PIM_MUTANT.
 func (t *target) label() string { return labelOf(t.dir) }
 
 func labelOf(dir string) string { return strings.ReplaceAll(dir, "/", "-") }
@@ -118,7 +119,8 @@ func loadTargets(o options) ([]*target, error) {
 	return targets, nil
 }
 
-// loadGo checks the package's types, which tell booleans, errors and constants apart, and mutates its files.
+// loadGo mutates the package's Go files. It type-checks them first, to find out which expressions are booleans, errors
+// or constants.
 func (t *target) loadGo(top string, selected func(file string) bool) error {
 	out, err := goCommand(top, "list", "-export", "-deps", "-json=ImportPath,Name,Export,GoFiles,CgoFiles", "./"+t.dir)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// With a mutant, a test may take its normal time multiplied by the factor, plus the extra. If it takes longer, the
-// mutant counts as killed. The CPU limit is the tighter one, because CPU time does not depend on how busy the machine
-// is. The wall-clock limit only has to end tests that block, so it can be very long.
+// These constants set the time limits for a test that runs with a mutant: its normal time * factor + extra. If the test
+// takes longer, the mutant counts as killed. The CPU limit can be tight, because CPU time does not depend on how busy
+// the machine is. The wall-clock limit only has to end tests that block, so it can be very long.
 const (
 	cpuFactor, cpuExtra   = 10, 2 * time.Second
 	wallFactor, wallExtra = 20, 2 * time.Minute
@@ -27,7 +27,7 @@ type runner struct {
 	slow    []string // the lines of slowFile
 	suites  map[string]*suite
 
-	mu      sync.Mutex // guards the fields below, and each test's success
+	mu      sync.Mutex // guards the fields below, and the "success" field of every test
 	results *results
 	out     io.Writer
 }
@@ -42,7 +42,8 @@ func (r *runner) printf(format string, args ...any) {
 // are ignored.
 func (r *runner) isSlow(dir, test string) bool { return slices.Contains(r.slow, dir+" "+test) }
 
-// tryTarget tries the selected mutants against the tests of each package in turn, except where the result is known.
+// tryTarget runs the tests in each of testDirs against the target's selected mutants. It skips mutants whose saved
+// results are still valid.
 func (r *runner) tryTarget(t *target, testDirs []string) error {
 	sources := map[string][]byte{}
 	for _, dir := range testDirs {
@@ -65,8 +66,8 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		version := hashOf(sources[dir])
 		pending := slices.DeleteFunc(slices.Clone(t.mutants), func(m *mutant) bool {
 			passed, tried := m.result.Passed[dir]
-			// If only some paths were selected, do not retry a mutant that survivors/ explains, even if the tests have
-			// changed. A full run retries it.
+			// A survivor is normally tried again when the tests have changed. Skip that if survivors/ explains the
+			// mutant and the command line selects only some paths. A full run still tries it again.
 			explained := tried && t.reasons[m.name] && len(r.paths) > 0
 			return !m.selected || m.result.Killer != "" || passed == version || explained
 		})

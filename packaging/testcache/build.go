@@ -7,12 +7,14 @@ import (
 	"os/exec"
 )
 
-// A Build compiles programs that differ from those of Programs. The zero value builds this checkout for this system.
+// A Build holds the options for a custom build of our programs, for tests that cannot use the shared binaries from the
+// Programs function. The zero value builds this checkout for this system.
 type Build struct {
-	Source  string            // the top of the source tree, such as an older release's; "" builds in the test's directory
-	Version string            // the version that the programs report, if not the default
-	Env     []string          // additional variables, such as GOOS=windows
-	Overlay map[string]string // source files to add or replace, each with the file to read instead
+	Source  string   // the top of the source tree, such as an older release's; "" builds in the test's directory
+	Version string   // the version that the programs report, if not the default
+	Env     []string // additional variables, such as GOOS=windows
+	// Maps a source path to the file that is compiled in its place, as in go build -overlay; the path may be new.
+	Overlay map[string]string
 }
 
 // Compile builds packages without debug information. As with go build -o, output is a file or an existing directory.

@@ -22,8 +22,8 @@ func Module() error {
 	return read(top)
 }
 
-// Top returns the module's directory, in which go test runs each test. A test's own source path would not do: the
-// Makefile builds with -trimpath.
+// Top returns the module's root directory, by searching upwards from the working directory for go.mod. It cannot use
+// the path of the test's source file, because the Makefile builds with -trimpath.
 func Top() (string, error) {
 	top, err := os.Getwd()
 	for ; err == nil; top = filepath.Dir(top) {
@@ -37,7 +37,8 @@ func Top() (string, error) {
 	return "", err
 }
 
-// read reads everything below top except what builds leave there.
+// read walks all directories below top, so that go test records them as inputs. It skips top's "build" directory and
+// hidden entries.
 func read(top string) error {
 	names, err := listUncached(top)
 	if err != nil {

@@ -3,14 +3,16 @@
 // No shipped program links this package.
 //
 // Each list comes from a search that follows references between declarations. The search starts at entry points, and
-// stops at boundaries: code that we claim cannot change the answer to the question. Each search also covers everything
-// that the previous search reached, and a file belongs to the first list whose search reaches it. The searches do not
+// stops at boundaries. A boundary is code that, we claim, cannot change the answer to the question. The searches do not
 // track data flow, so a reviewer must check the reason given for each entry point and boundary.
 //
-// A file may stay off all lists only if a bug in it (a wrong result, crash or hang) can neither start access that
-// nobody signed for, nor prolong access beyond its signed end. Such a bug can still refuse a login, lose a report or
-// miss a revocation. The code that parses pim-hostd's command line is not listed either, so the lists assume that
-// pim-hostd runs the command that root typed.
+// The searches are cumulative: the second covers everything that the first reached, and so on. A file is listed only
+// once, for the first search that reaches it.
+//
+// A file must be on a list if a bug in it (a wrong result, crash or hang) could start access that nobody signed for, or
+// prolong access beyond its signed end. A bug in an unlisted file can still refuse a login, lose a report or miss a
+// revocation. The code that parses pim-hostd's command line is not listed either, so the lists assume that pim-hostd
+// runs the command that root typed.
 //
 // Read questions.go first, then proof.go and host.go (the boundaries of every list), then trusted.go. The command in
 // ./explain prints the lists, and shows why a file is listed.

@@ -94,8 +94,8 @@ func (l *Lists) printWhy(w io.Writer, f File) {
 	}
 }
 
-// PrintClaims prints the entry points and the boundaries with their reasons, and each reference at which the search
-// stops.
+// PrintClaims prints where the searches for trusted code start (entry points) and stop (boundaries), with the reason
+// for each. For a boundary, it also prints which trusted code refers to it.
 func (l *Lists) PrintClaims(w io.Writer) {
 	for i, q := range l.rules.questions {
 		for _, c := range q.entries {

@@ -100,9 +100,11 @@ func (g *graph) addGroup(file string, group *ast.GenDecl) {
 	}
 }
 
-// addType adds a type and its members to the graph. Normally a field's type is reached only if some code uses that
-// field. But the struct itself refers to the types of its embedded fields. If it has struct tags, it refers to the
-// types of all its fields, because a decoder fills them by reflection.
+// addType adds a type and its fields or methods to the graph.
+//
+// A search that reaches a struct normally follows a field's type only if some code uses that field. There are two
+// exceptions. It always follows embedded fields. And if the struct has tags, it follows all fields, because a decoder
+// fills them by reflection.
 func (g *graph) addType(file string, spec *ast.TypeSpec, lines int) {
 	var members []*ast.Field
 	switch t := spec.Type.(type) {
@@ -132,7 +134,8 @@ func (g *graph) addType(file string, spec *ast.TypeSpec, lines int) {
 	}
 }
 
-// calledByName are the methods that libraries look for without an exported interface.
+// calledByName lists methods that libraries call although no exported interface declares them. For example, errors.Is
+// calls Unwrap.
 var calledByName = []string{"Error", "Unwrap", "Is", "As", "IsZero"}
 
 // addImplicitCalls adds references for calls that do not appear in our source. Each type gets a reference to those of
@@ -167,7 +170,8 @@ func (g *graph) addImplicitCalls() {
 	}
 }
 
-// libraryInterfaces returns the interfaces of other people's packages, by the names of their methods.
+// libraryInterfaces maps each method name to the interfaces that have such a method, in the standard library and
+// third-party packages.
 func (g *graph) libraryInterfaces() map[string][]*types.Interface {
 	found := map[string][]*types.Interface{}
 	add := func(pkg *types.Package) {

@@ -7,8 +7,8 @@ var hostPrograms = []string{"cmd/pim-hostd", "cmd/pim-keyfetch", "cmd/pim-record
 var hostOtherFiles = []string{"pam/module/*.[ch]", "pam/module/*.sh", "pam/expiry/*.sh", "pam/groups/*.sh",
 	"pam/recording/recorder/*.[ch]"}
 
-// hostBoundaries name the host code at which every search stops. Trusted code calls that code, but a bug in it cannot
-// give access.
+// hostBoundaries lists host code that need not be trusted, because a bug in it cannot give access. The search for
+// trusted code does not follow calls into it.
 var hostBoundaries = []claim{{
 	append(in("pam/uplink/link/", "call.go", "client.go", "conn.go", "failure.go", "invitation.go", "metrics.go"),
 		"pam/uplink/follow/", "broker/proxyurl/"),

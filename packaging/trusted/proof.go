@@ -1,7 +1,7 @@
 package trusted
 
-// proofBoundaries name the code in broker/ and certs/ at which every search stops. Trusted code calls that code, but a
-// bug in it cannot give access.
+// proofBoundaries lists the code in broker/ and certs/ that need not be trusted, because a bug in it cannot give
+// access. The search for trusted code does not follow calls into it.
 var proofBoundaries = []claim{{
 	[]string{"broker/refusal/codes.go", "broker/refusal.Reason.*", "broker/refusal.Kind.HTTPStatus",
 		"broker/policy/problem.go", "broker/statement.Restore.DespiteText", "broker/text/display.go",

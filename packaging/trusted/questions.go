@@ -1,7 +1,8 @@
 package trusted
 
-// A search stops at a boundary, so it misses any call from there back into trusted code. If such a call can change the
-// answer to a question, the function that it calls must be listed here as an entry point.
+// The search for trusted code does not enter code that is listed as a boundary. So it misses functions that are called
+// only from such code. If one of those functions can change the answer to a security question, list it below as an
+// entry point of that question.
 
 var shellQuestion = question{
 	text: "on a host that is set up correctly, can a broker open a shell?",

@@ -10,10 +10,11 @@ type reach struct {
 	*graph
 	isBoundary func(*declaration) bool
 
-	order     []*declaration                // everything that was reached
-	from      map[*declaration]*declaration // the first declaration that refers to each; nil for an entry point
-	stoppedAt map[*declaration]*declaration // like from, for the boundaries where the search stopped
-	libraries map[string]bool               // other people's packages that are referred to
+	order []*declaration // everything that was reached
+	// Maps each reached declaration to the declaration that first referred to it, or to nil for an entry point.
+	from      map[*declaration]*declaration
+	stoppedAt map[*declaration]*declaration // maps each boundary at which the search stopped to a declaration that refers to it
+	libraries map[string]bool               // the external packages that the reached code refers to
 
 	held   []*types.Named // those of our types whose values appear in the code reached so far
 	called []*declaration // those of our interface methods that are called by the code reached so far

@@ -31,16 +31,17 @@ func covers(name string, d *declaration) bool {
 type question struct {
 	text    string
 	entries []claim
-	// assumed is code that the earlier questions assume to be correct, and that is reviewed under this question. Only
-	// the earlier searches stop at it. So naming code here moves it to a later list, but never off all lists.
+	// assumed names code whose review is deferred to this question. The searches for earlier questions assume that this
+	// code is correct, and do not enter it. So naming code here only moves it to a later list; it must still be
+	// reviewed.
 	assumed []claim
 }
 
 // rules say what to analyse.
 type rules struct {
 	programs []string // the folders of main packages
-	// Glob patterns for the source files that are not Go. Each such file joins the first list that does not exclude it
-	// as a boundary.
+	// Glob patterns for the source files that are not Go, such as C files. Each goes on the first list of trusted code,
+	// unless that list names it as a boundary; then the next list is tried.
 	otherFiles []string
 	questions  []question
 	boundaries []claim // code at which the searches for all questions stop
@@ -50,7 +51,8 @@ var ourRules = rules{programs: hostPrograms, otherFiles: hostOtherFiles,
 	questions:  []question{shellQuestion, limitsQuestion, setupQuestion},
 	boundaries: slices.Concat(proofBoundaries, hostBoundaries)}
 
-// boundariesOf returns the names at which the search for a list stops. Lists are numbered from 1.
+// boundariesOf returns the names of the code that the search must not enter when it computes the given list of trusted
+// code. Lists are numbered from 1.
 func (r rules) boundariesOf(list int) []string {
 	names := namesOf(r.boundaries)
 	for _, later := range r.questions[list:] {
@@ -61,10 +63,10 @@ func (r rules) boundariesOf(list int) []string {
 
 // File is a source file of ours, or a library.
 type File struct {
-	Path    string // from the top of the repository; a library's module path
+	Path    string // relative to the repository's root; for a library, its module path
 	Lines   int
-	List    int // the number of the list that the file is in; 0 if it is in none, because it cannot give access
-	Reached int // how many of the file's lines are in declarations that its list's search reached
+	List    int // which list of trusted code has the file, counting from 1; 0 if the file cannot give access
+	Reached int // the number of lines in the file's trusted declarations: those that the search for its list reached
 }
 
 // GivesAccess reports whether the file is in any list.
@@ -72,7 +74,7 @@ func (f File) GivesAccess() bool { return f.List > 0 }
 
 // Lists is the result of Derive. It says which list of trusted code, if any, each file and library is in.
 type Lists struct {
-	Files     []File // all that the programs use, sorted by path
+	Files     []File // all source files that the programs use, sorted by path
 	Libraries []File
 
 	// Stale lists the entry points and boundaries whose names match no existing code.

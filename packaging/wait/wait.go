@@ -13,7 +13,7 @@ func For(t testing.TB, what string, holds func() bool) {
 	Within(t, what, time.Minute, holds)
 }
 
-// Within is For with another time limit.
+// Within waits until holds returns true, and stops the test if that takes longer than limit.
 func Within(t testing.TB, what string, limit time.Duration, holds func() bool) {
 	t.Helper()
 	if !Poll(limit, holds) {

@@ -66,7 +66,8 @@ func main() {
 	os.Exit(goTest.ProcessState.ExitCode())
 }
 
-// watch copies go test's events to stdout, and calls stuck for each running package that has none for the limit.
+// watch copies go test's JSON events to stdout. If a running package produces no event for the duration of limit, watch
+// calls stuck with that package.
 func watch(events io.Reader, limit time.Duration, stuck func(pkg string)) {
 	timers := map[string]*time.Timer{}
 	lines := bufio.NewReader(events)
@@ -78,7 +79,7 @@ func watch(events io.Reader, limit time.Duration, stuck func(pkg string)) {
 		}
 		var event struct{ Action, Package, Test string }
 		if json.Unmarshal(line, &event) != nil || event.Package == "" {
-			continue // the compiler's output
+			continue // not a test event, for example compiler output
 		}
 
 		if timer := timers[event.Package]; timer != nil {

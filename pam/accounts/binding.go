@@ -23,14 +23,17 @@ import (
 // their Subject there.
 type Owner struct {
 	Person  statement.Person `json:"person,omitzero"`
-	Since   uint64           `json:"since,omitzero"` // the policy revision since which Person has been listed continuously
+	Since   uint64           `json:"since,omitzero"` // the policy has listed this user without a break since this revision
 	Issuer  string           `json:"issuer,omitzero"`
 	Subject string           `json:"subject,omitzero"`
 }
 
-// OwnersOf returns all identities of the user who holds a grant: their name in the policy, if they are listed, and then
-// their OIDC subjects. A new account records the first identity as its owner, but any of them can match an existing
-// account. So an SSO user who is later added to the policy keeps their account, if the policy names their OIDC subject.
+// OwnersOf returns all identities of the user who holds a grant. The user's name in the policy comes first, if they are
+// listed there. Their IDs at identity providers (OIDC subjects) follow.
+//
+// A new account records only the first identity as its owner. An existing account belongs to the user if its owner is
+// any of the identities. So an SSO user who is later added to the policy keeps their account, if the policy names their
+// OIDC subject.
 func OwnersOf(chain policy.Chain, g broker.Grant) (owners []Owner) {
 	doc := chain.Current()
 	entry, listed := doc.People[g.Person]
@@ -56,7 +59,7 @@ type Binding struct {
 // Files holds the paths of a host's account files.
 type Files struct {
 	Bindings string // directory with a file for each uid that Make has assigned
-	Noted    string // directory of marker files for existing local accounts that SSO users have had grants for; see Note
+	Noted    string // directory that marks pre-existing local accounts for which SSO users have had grants; see Note
 	Passwd   string
 	Shadow   string
 }
@@ -78,7 +81,7 @@ func (f Files) readBinding(uid uint32) (b Binding, err error) {
 	return b, nil
 }
 
-// boundUIDs returns the uids that have a binding.
+// boundUIDs returns the uids that pim-ssh has assigned to users, by listing the files in f.Bindings.
 func (f Files) boundUIDs() (map[uint32]bool, error) {
 	entries, err := os.ReadDir(f.Bindings)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -114,7 +117,8 @@ func (f Files) Made() (system.Passwd, error) {
 	return slices.DeleteFunc(passwd, isOther), errors.Join(errBound, err)
 }
 
-// MadeNames returns the names of the accounts that Made finds, even if a file cannot be read.
+// MadeNames returns the names of the accounts that pim-ssh created. It ignores read errors, so the list may be
+// incomplete.
 func (f Files) MadeNames() (names []statement.Account) {
 	// Ignoring the error is safe: pim-hostd doctor reports it, and the PAM module refuses logins without a grant even
 	// to an account that is missing from this list.

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// The PAM module protects a created account only while the host enforces. At other times the account is marked as
-// expired, which sshd, login, cron and systemd obey. Otherwise a key or job that its owner left there would work
-// without a grant.
+// The accounts that pim-ssh creates must not be usable without a grant. The PAM module ensures that only while the host
+// enforces. So at other times these accounts are marked as expired, which makes sshd, login, cron and systemd refuse
+// them. Otherwise an SSH key or job that the user left in the account would work without a grant.
 
-// expiredOn is the expiry day that Expire writes to shadow(5). Administrators write 0 or 1, so Unexpire never removes
-// an expiry that they set.
+// expiredOn is the expiry date that Expire writes to /etc/shadow, in days since 1970. Administrators write 0 or 1 to
+// expire an account. Using 2 lets Unexpire recognise our own changes, and leave theirs alone.
 const expiredOn = "2"
 
 // Run runs a tool that changes the machine.

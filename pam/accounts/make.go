@@ -20,7 +20,8 @@ import (
 // madeComment is stored in /etc/passwd, where pam/module/ownaccounts.c searches for it. It must not be reworded.
 const madeComment = "made by pim-ssh"
 
-// looksMade recognises a created account whose binding is lost. pam/module/ownaccounts.c has the same rule.
+// looksMade reports whether the passwd entry alone shows that pim-ssh created the account. That matters if the file
+// that records the account's owner is lost. pam/module/ownaccounts.c has the same rule.
 func looksMade(a system.Account) bool { return a.UID >= MinUID && a.Comment == madeComment }
 
 // Order tells Make which account name a user must have.
@@ -129,8 +130,8 @@ func (m Maker) checkGroup(ctx context.Context, all []record, name statement.Acco
 	return fmt.Errorf("a group named %s already exists on this host, and the account must not join it: rename the group", name)
 }
 
-// bind chooses the uid and home of a new account, and saves its binding. The binding must exist before the account,
-// because it makes the PAM module refuse logins without a grant.
+// bind chooses the uid and home directory of a new account, and writes the binding file that records who owns it. That
+// file makes the PAM module refuse logins without a grant, so it must be written before the account is created.
 func (m Maker) bind(ctx context.Context, all []record, o Order) (*record, error) {
 	uid, err := m.chooseUID(ctx, all, o.Owners[0])
 	if err != nil {
@@ -153,7 +154,8 @@ func (m Maker) bind(ctx context.Context, all []record, o Order) (*record, error)
 	return r, m.saveBinding(uid, r.Binding)
 }
 
-// complete creates or repairs an account whose binding is saved, and then marks the account as complete.
+// complete creates the account if it is missing from /etc/passwd, and otherwise repairs it. On success it sets
+// r.IsComplete. The file that records the account's owner must already exist.
 func (m Maker) complete(ctx context.Context, r *record, claimed ClaimTime) error {
 	step := m.repair
 	if r.login == "" {
@@ -161,8 +163,8 @@ func (m Maker) complete(ctx context.Context, r *record, claimed ClaimTime) error
 	}
 	err := step(ctx, r)
 	r.IsComplete = err == nil
-	// Record when the identity provider supplied this name. Do so even if the step failed, because the account has the
-	// name by now.
+	// Record when the identity provider supplied the account's name. Do so even if creating or repairing the account
+	// failed, because the name has already been assigned to this user.
 	if claimed.isAfter(r.Claimed) {
 		r.Claimed = claimed
 	}

@@ -19,9 +19,11 @@ type NameService struct {
 	SSSD   string // /etc/sssd
 }
 
-// Knows reports whether an account exists on the host. libc also reports "no such account" when a directory service is
-// down, and an account created then would hide the real one. So a missing account is an error unless every source is
-// local, or is online both before and after the lookup.
+// Knows reports whether an account exists on the host.
+//
+// libc also reports "no such account" when a directory service is down, and a local account created then would hide the
+// real one. So Knows believes that answer only if all directory services are online both before and after the lookup.
+// Otherwise it returns an error.
 func (n NameService) Knows(ctx context.Context, account statement.Account) (bool, error) {
 	before := n.checkSources(ctx)
 	line, err := n.entry(ctx, "passwd", string(account))
@@ -55,7 +57,7 @@ func (n NameService) nameOf(ctx context.Context, database string, id uint32) (st
 	return statement.Account(name), err
 }
 
-// checkSources returns an error unless every source of accounts would answer now.
+// checkSources returns an error unless every passwd source in nsswitch.conf is local, or is known to be online.
 func (n NameService) checkSources(ctx context.Context) error {
 	text, err := os.ReadFile(n.Switch)
 	if err != nil {

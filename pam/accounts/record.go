@@ -20,9 +20,9 @@ type record struct {
 	login statement.Account // the account's name in /etc/passwd; "" if the uid is not there
 }
 
-// state holds further details of an account. It has a file of its own next to the binding file, because release 0.3.0
-// rejects a binding with unknown fields. It does not affect who owns the account, so a missing or damaged file is read
-// as the zero value.
+// state holds the details of an account other than its name and owner. They are not stored with the Binding but in a
+// separate file, because release 0.3.0 rejects a Binding with unknown fields. A missing or damaged state file is read
+// as the zero value. That is safe, because the state does not affect who owns the account.
 type state struct {
 	Home       string    `json:"home"`
 	Claimed    ClaimTime `json:"claimed,omitzero"`

@@ -12,17 +12,20 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A rename changes only the names of an account and its group. The uid never changes its owner. The home directory stays
-// too, so that a path in a user's scripts never leads to the files of the next user with that name.
+// A rename changes only the names of an account and its group. The uid stays with the same user for ever. The home
+// directory is not renamed either. Otherwise a path such as /home/alice in a user's scripts could later lead to the
+// files of a different alice.
 
-// formerPrefix, followed by the uid, is the name of an account whose own name has gone to another user.
+// formerPrefix is used when an account must give up its name to another user. The account is then renamed to
+// pim-former-UID.
 const formerPrefix = "pim-former-"
 
-// ClaimTime is when an identity provider supplied an account name. The newest name wins, so that a replayed grant does
-// not undo a rename.
+// ClaimTime says when an identity provider supplied a user's account name. An account is renamed only if the new name
+// was supplied later than its current name, so replaying an old grant cannot undo a rename.
 type ClaimTime struct {
 	SignedIn statement.Time `json:"signed_in,omitzero"`
-	// The time of the request; breaks ties, because one SSO login can yield many tokens.
+	// When the grant was requested. It breaks the tie between equal SignedIn times, which occur because one SSO login
+	// can yield many tokens.
 	Requested statement.Time `json:"requested,omitzero"`
 }
 
@@ -30,11 +33,12 @@ func (c ClaimTime) isAfter(other ClaimTime) bool {
 	return cmp.Or(cmp.Compare(c.SignedIn, other.SignedIn), cmp.Compare(c.Requested, other.Requested)) > 0
 }
 
-// planRenames works out how to give the name o.Account to a user. It returns the user's existing account as own, or nil
-// if they need a new account. In others it returns other users' accounts that have the name now, and must be renamed.
+// planRenames works out how to give the name o.Account to a user. The result "own" is the user's existing account, or
+// nil if they need a new account. The result "others" lists other users' accounts that have the name now, and so must
+// be renamed.
 //
-// A user may own several accounts, because release 0.3.0 created one for each name. Then own is the account that
-// already has the wanted name, or else the last in the list.
+// A user may have several accounts, because release 0.3.0 created one for each name. planRenames then picks the account
+// that already has the wanted name, or else the user's last account in the list.
 func (m Maker) planRenames(all []record, o Order) (own *record, others []*record, err error) {
 	for _, r := range all {
 		isOwn := slices.Contains(o.Owners, r.Owner)
@@ -43,7 +47,8 @@ func (m Maker) planRenames(all []record, o Order) (own *record, others []*record
 		case isOwn && (hasName || (o.isFromSSO() && (own == nil || !own.hasName(o.Account)))):
 			own = &r
 		case !hasName:
-		// Another user has the name. It can be taken from them only if the same identity provider gave it to them.
+		// Another user's account has the wanted name. Rename that account only if both users come from the same
+		// identity provider.
 		case o.isFromSSO() && r.Owner.Issuer == o.Owners[0].Issuer:
 			others = append(others, &r)
 			err = cmp.Or(err, o.checkMayRename(r))
@@ -77,9 +82,9 @@ func (m Maker) rename(ctx context.Context, r *record, to statement.Account) erro
 		return err
 	}
 
-	// Rename in two steps: first back to the name that the binding file has, and then to the new name. The first step
-	// undoes an earlier usermod that was killed after it had updated passwd, but not shadow and group. Otherwise the
-	// account would lose its expiry date and groups.
+	// An earlier usermod may have been killed after it had renamed the account in passwd, but not in shadow and group.
+	// Renaming from that state would lose the account's expiry date and groups. So first go back to the name that we
+	// last saved (r.Account), and only then to the new name.
 	for _, name := range []statement.Account{r.Account, to} {
 		if err := m.setName(ctx, r, name); err != nil {
 			return err

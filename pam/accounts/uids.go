@@ -18,7 +18,8 @@ const MaxAccounts = 10_000
 // default, so that useradd does not reuse the uid of an account of ours that was deleted.
 const MinUID = 60_001
 
-// defaultUIDs lie above subordinate ids, and above sssd's and FreeIPA's default ranges.
+// defaultUIDs is the default range of uids for new accounts. It lies above the ranges that /etc/subuid, sssd and
+// FreeIPA use by default.
 var defaultUIDs = UIDRange{2_010_000_000, 2_139_999_999}
 
 // UIDRange has the uids for new accounts, including First and Last. The zero value stands for the default range.
@@ -37,8 +38,9 @@ func NewUIDRange(first, last int64) (UIDRange, error) {
 	return UIDRange{uint32(first), uint32(last)}, nil
 }
 
-// chooseUID returns an unused uid. The search begins at a hash of the owner. So a user usually gets the same uid on
-// every host, and different users get different uids even if all bindings are lost.
+// chooseUID returns an unused uid. It starts searching at a uid that it derives from a hash of the user's identity. So
+// a user usually gets the same uid on every host. And different users get different uids, even if the host loses its
+// files of earlier assignments.
 func (m Maker) chooseUID(ctx context.Context, all []record, o Owner) (uint32, error) {
 	if len(all) >= MaxAccounts {
 		return 0, fmt.Errorf("this host has reached its limit of %d created accounts: provide accounts from a "+

@@ -30,7 +30,8 @@ import (
 // Units runs the processes of each grant in a systemd unit, and kills them when the grant ends, even if the agent is
 // down. expiry.Systemd implements it.
 type Units interface {
-	// Open is idempotent, and keeps a unit that is active already.
+	// Open starts a grant's unit and expiry timers, and returns the unit's cgroup. It is safe to repeat, and does not
+	// restart a unit that is already active.
 	Open(ctx context.Context, w expiry.Window) (system.Cgroup, error)
 	// Cgroup finds a unit's cgroup without asking another process.
 	Cgroup(stem broker.Stem) (cgroup system.Cgroup, exists bool)
@@ -45,8 +46,8 @@ type Units interface {
 
 // Connection is this host's link to the brokers. It is not trusted.
 type Connection interface {
-	// CatchUp connects to a broker at once if there is no working stream. It reports whether the ledger has just
-	// received the list of grants, or an identity provider's keys.
+	// CatchUp reconnects to a broker at once if this host is not receiving updates. It returns true if the host has
+	// just received the list of active grants, or an identity provider's keys.
 	CatchUp(context.Context) bool
 	// Findings returns what is wrong with the connection.
 	Findings() []finding.Finding
@@ -97,9 +98,11 @@ type Config struct {
 	Watchdog func()
 }
 
-// Agent is pim-hostd at run time. New recovers the state of an earlier agent, and Run serves until its context ends.
+// Agent is the running pim-hostd daemon. New takes over the state that the previous agent process left, and Run serves
+// until its context ends.
 //
-// A window's gate lock is taken before the session registry's locks. No other lock may be held when taking either.
+// Lock order: first a grant's window.gate, then the locks inside the "sessions" field. No other lock may be held when
+// taking any of these.
 type Agent struct {
 	config   Config
 	ledger   *ledger.Ledger
@@ -133,8 +136,8 @@ type Agent struct {
 	// sudoers.Tools.WriteRules, which starts two programs for each call.
 	writeRulesFile func(sudoers.Tools, context.Context, string, broker.Grant) error
 
-	// maxConnections is how many sessions may keep their connection to the agent open. Above this limit, sudo must ask
-	// the agent again in PAM's open_session.
+	// maxConnections is how many sudo sessions may keep their connection to the agent open. An open connection saves
+	// sudo a second query in PAM's open_session. Sessions beyond the limit still work, but make that query.
 	maxConnections int
 
 	// The following fields are used to keep cgroup moves fast; see cgrouplock.go.
@@ -214,9 +217,10 @@ func (a *Agent) prepareRunDir() error {
 	return a.groups.Prepare()
 }
 
-// Run serves the sockets, opens and ends grants, and runs the caller's tasks until ctx ends. The tasks can be slow to
-// stop, so the agent keeps answering sshd and sudo until all tasks have returned. During a restart, logins then spend
-// less time waiting for the new agent.
+// Run serves the sockets, opens and ends grants, and runs the caller's tasks until ctx ends.
+//
+// After ctx ends, it keeps answering sshd and sudo until all tasks have returned, which can take a while. That shortens
+// the gap during a restart in which no agent answers and logins must wait.
 func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Context)) error {
 	a.status = s.Status
 	ctx, stop := context.WithCancel(ctx)

@@ -24,13 +24,13 @@ import (
 
 // This file holds every way in which the agent answers "allow" to sshd or sudo. There are four reasons:
 //
-//   - A grant that this host has proved is active (answerPrincipals, judgeLoginNow, moveIntoUnit).
+//   - This host has verified an active grant (answerPrincipals, judgeLoginNow, moveIntoUnit).
 //   - A user logs in to their own account, and the grants that add it to Unix groups are active (judgePersonalLogin).
 //   - host.yaml exempts the key (judgeLogin, openLogin) or the caller of sudo (startSudo, openSudo).
 //   - The host is in observe mode (toAnswer, moveIntoUnit).
 //
-// Other files supply grants and reasons to refuse. They never touch a verdict's allow field, and call nothing here but
-// answer. TestOnlyOneFileAllows checks both.
+// Other files only supply grants and reasons to refuse. They must not touch verdict.allow, and the only function in
+// this file that they may call is Agent.answer. TestOnlyOneFileAllows checks both rules.
 
 // answer decides one query from sshd or sudo, and denies if it cannot decide. It also returns the verdict, which says
 // what remains to be done after the answer is sent.
@@ -106,8 +106,8 @@ func (a *Agent) toAnswer(service, user string, p *system.Peer, v verdict) wire.A
 	return wire.Answer{Text: refusalText(v)}
 }
 
-// answerPrincipals answers sshd's AuthorizedPrincipalsCommand. A principal makes sshd accept the certificate, so this
-// answer needs an active grant even in observe mode.
+// answerPrincipals answers sshd's AuthorizedPrincipalsCommand. If the answer names a principal, sshd accepts the
+// certificate. So the agent names one only for an active grant, even in observe mode.
 func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *system.Peer) wire.Answer {
 	g, err := a.judgePrincipals(ctx, q)
 	isCatchingUp := err != nil && a.catchUp(ctx)
@@ -124,16 +124,17 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
 	err = a.checkRecording(&s)
 	if err != nil && a.IsEnforcing() {
-		// The required recording is impossible. Accept the certificate anyway, and let PAM refuse the login next,
-		// because PAM can tell the user why. Report the refusal now, because PAM's account phase does not know which
-		// user is logging in.
+		// The role requires recording, which this host cannot do now. Accept the certificate anyway: PAM's account
+		// phase will refuse the login, and can tell the user why. But report the refusal here, because only the
+		// certificate identifies the user, and that phase does not see it.
 		a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
 	}
 	return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
 }
 
-// judgeLogin decides PAM's account phase for sshd. sshd does not name the key until open_session, so any exempt key of
-// the account, or anybody's active grant for it, is enough to continue.
+// judgeLogin decides whether an SSH login may pass PAM's account phase. sshd does not say which key was used until the
+// later open_session step. So for now it is enough that the account has some exempt key, or that some user has an
+// active grant for the account.
 func (a *Agent) judgeLogin(ctx context.Context, account statement.Account) (v verdict) {
 	if a.isPersonal(account) {
 		_, v = a.judgePersonalLogin(account)
@@ -150,7 +151,8 @@ func (a *Agent) judgeLogin(ctx context.Context, account statement.Account) (v ve
 	return v
 }
 
-// judgeLoginNow allows if any grant could start a login to the account at this moment.
+// judgeLoginNow returns an "allow" verdict if any user's grant permits logging in to the account right now. It does not
+// wait for grants that are still being set up.
 func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 	s := a.Snapshot()
 	givesAccount := func(g broker.Grant) bool {
@@ -211,7 +213,8 @@ func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, v
 	return grants, v
 }
 
-// openLogin decides open_session for sshd, which now says how the user authenticated.
+// openLogin decides whether an SSH login may pass PAM's open_session step. This is the first PAM step in which sshd
+// says how the user authenticated.
 func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	account := statement.Account(q.User)
 	session := system.Session{Service: q.Service, Account: account}
@@ -246,9 +249,9 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
 }
 
-// openOwnLogin decides a login with a grant's certificate to an account that no role names, which must be the user's
-// own account. The login may have used further authentication methods, such as a password, because the host's own sshd
-// settings apply to such an account.
+// openOwnLogin decides whether a grant's certificate may log in to an account that no role names. That is allowed only
+// for the user's personal account. The host's own sshd settings apply to such an account, so the login may also have
+// used other authentication methods, such as a password.
 func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.Session, p *system.Peer) verdict {
 	cert, err := certs.Parse([]byte(keys[0]))
 	if len(keys) > 1 {
@@ -286,7 +289,8 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 //
 // startSudo also starts the session, which saves the PAM module a second query in open_session.
 func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
-	c, err := a.sudoCaller(cmp.Or(q.RUser, q.User), p) // with rootpw or targetpw, User is not the caller
+	// Prefer q.RUser: with sudo's rootpw or targetpw option, q.User is root or the target account, not the caller.
+	c, err := a.sudoCaller(cmp.Or(q.RUser, q.User), p)
 	if err != nil {
 		return deny(err, "")
 	}
@@ -302,9 +306,9 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 	}
 	reported := live[0].Stem
 
-	// Guess the target account and command from sudo's command line. The caller can fake that, so the guess may only
-	// narrow the grants and accounts that this answer allows. If sudo then runs the command as another account, the PAM
-	// module asks again in open_session.
+	// Guess the target account and command from sudo's command line. The user can fake the command line, so the guess
+	// is used only to allow less, never more. If sudo ends up using a target account that our answer did not allow, the
+	// PAM module asks again in open_session.
 	cmdline := p.Cmdline()
 	run, known := sudoers.ParseCmdline(cmdline)
 	as := a.runAs(live, run.As)
@@ -332,17 +336,19 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 	}
 	session := system.Session{Service: q.Service, Connected: staysConnected, Caller: c.account, Cmdline: cmdline}
 	v := a.moveIntoUnit(live, session, p)
-	// Setting runAs lets the PAM module skip its query in open_session. That needs the connection to stay open, because
-	// the agent would otherwise never learn that the command has started.
+	// If the answer lists the allowed target accounts (runAs), the PAM module can skip its second query, in
+	// open_session. List them only if the connection stays open. Without that query, the connection is the agent's only
+	// way to learn that the command has started.
 	if staysConnected {
 		v.runAs = as
 	}
 	return v
 }
 
-// openSudo decides whether sudo may pass PAM's open_session step. It identifies the caller again, because with `sudo
-// -b` this query comes from a child of the process that asked in the account phase. As in that phase, the process's
-// real uid is that of the user who ran sudo.
+// openSudo decides whether sudo may pass PAM's open_session step.
+//
+// It has to identify the caller again, because this may not be the process that asked in the account phase: with `sudo
+// -b` it is a child. Either way, the process's real uid is that of the user who ran sudo.
 func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	c, err := a.sudoCaller(q.RUser, p)
 	if err != nil {

@@ -31,7 +31,8 @@ type verdict struct {
 
 func deny(why error, hint string) verdict { return verdict{why: why, hint: hintFor(why, hint)} }
 
-// under attaches a grant to a refusal, so that the report of the refusal names the grant's holder.
+// under returns a copy of a refusal with its grant field set. The report of the refusal can then name the user who
+// holds that grant.
 func (v verdict) under(grant broker.Stem) verdict {
 	v.grant = grant
 	return v

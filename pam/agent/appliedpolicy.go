@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// appliedPolicy is the revision for which sshd, sudo and PAM are configured.
+// appliedPolicy says which policy revision was last written into the configuration of sshd, sudo and PAM.
 type appliedPolicy struct {
 	ref    statement.PolicyRef
 	logins map[statement.Account]bool // accounts that the revision allows logins to on this host; nil if the revision is unknown
@@ -69,8 +69,9 @@ func (a *Agent) IsApplyingPolicy() bool {
 	return a.config.ApplyPolicy != nil && (applied == nil || applied.ref != a.ledger.Chain().Ref()) && a.IsEnforcing()
 }
 
-// unappliedFindings returns a finding for each account for which sshd does not accept certificates yet, and another if
-// applying the policy failed.
+// unappliedFindings returns findings while the current policy revision has not been applied to /etc. There is one for
+// each login account that the revision adds, because sshd does not accept certificates for it yet. There is one more if
+// applying the revision failed.
 func (a *Agent) unappliedFindings() (found []finding.Finding) {
 	applied := a.applied.Load()
 	doc := a.Policy()

@@ -56,7 +56,8 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 	return a.config.AgentDir.PutJSON(now.ref, storage.AppliedPolicyFile)
 }
 
-// RepairEtc calls ApplyPolicy, one call at a time.
+// RepairEtc rewrites our files in /etc to match the policy, by calling Config.ApplyPolicy. It first waits for any such
+// call that is already running.
 func (a *Agent) RepairEtc(ctx context.Context) error {
 	a.applying.Lock()
 	defer a.applying.Unlock()

@@ -14,13 +14,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Moving a process between cgroups takes a global kernel lock. After an idle period, the first writer waits for an RCU
-// grace period: a move takes 0.03 ms if there was another in the last 15 ms, and 6–15 ms otherwise (measured on Linux
-// 6.18).
+// Moving a process between cgroups takes a global kernel lock. The lock is slow to take if it has not been used
+// recently, because the kernel must first wait for an RCU grace period. On Linux 6.18, a move takes 0.03 ms if there
+// was another in the last 15 ms, and 6–15 ms otherwise.
 //
-// So while a login or sudo run is likely, the agent keeps the lock fast by moving itself into its own cgroup 8 ms after
-// the last move. That costs 0.3 % of one CPU, and nothing on an idle host. The agent does not do it more often, because
-// a session that starts at the same moment has to wait.
+// So while a login or sudo run is likely, the agent makes a dummy move whenever 8 ms pass without one: it moves itself
+// into the cgroup that it is already in. That costs 0.3 % of one CPU, and nothing on an idle host. Dummy moves should
+// not be more frequent, because a session that starts during one has to wait for it.
 const (
 	lockRefreshPause = 8 * time.Millisecond
 	startLikelyFor   = 2 * time.Second

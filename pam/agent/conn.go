@@ -16,7 +16,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// exchangeTime is how long one question and its answer may take, unless the caller of Serve sets another deadline.
+// exchangeTime is the default timeout for reading one query and writing its answer. The handler that is passed to Serve
+// may set a different deadline.
 const exchangeTime = 700 * time.Millisecond
 
 // Conn is an accepted connection, for one question and its answer.
@@ -48,7 +49,8 @@ func (c *Conn) detach() *Conn {
 	return &kept
 }
 
-// isClosed reports whether the other end has closed the connection. Everything that it wrote can be read by then.
+// isClosed reports whether the client has closed the connection. If so, all data that the client sent has already
+// arrived and can be read.
 func (c *Conn) isClosed() bool {
 	n, err := unix.Poll([]unix.PollFd{{Fd: int32(c.FD), Events: unix.POLLRDHUP}}, 0)
 	return err == nil && n == 1
@@ -61,7 +63,8 @@ func (c *Conn) isAbandoned() bool {
 	return err == nil && fds[0].Revents&unix.POLLHUP != 0
 }
 
-// peer identifies the caller. That needs a file descriptor, so during a shortage it retries until the caller gives up.
+// peer identifies the process at the other end of the connection. That takes a new file descriptor, so if none is
+// available, peer retries until the client disconnects or ctx ends.
 func (c *Conn) peer(ctx context.Context) (*system.Peer, error) {
 	for {
 		p, err := system.SocketPeer(c.FD)
@@ -85,11 +88,11 @@ func (c *Conn) Close() error {
 	return c.UnixConn.Close()
 }
 
-// errLate is wrapped by the error of a question whose caller stopped waiting, or did not ask in time.
+// errLate means that a query failed only because the client disconnected, or was too slow to send it.
 var errLate = errors.New("the caller timed out or was interrupted")
 
-// readQuestion reads one query. It waits as long as the PAM module waits for an answer, but only briefly once ctx has
-// ended.
+// readQuestion reads one query, with the same timeout that the PAM module uses for the answer. If ctx ends meanwhile,
+// the client gets only a short time (exchangeTime) to finish.
 func readQuestion(ctx context.Context, conn *Conn) (wire.Question, error) {
 	if err := conn.SetDeadline(time.Now().Add(moduleWait)); err != nil {
 		return nil, err
@@ -99,7 +102,8 @@ func readQuestion(ctx context.Context, conn *Conn) (wire.Question, error) {
 	return wire.ReadQuestion(conn)
 }
 
-// markIfLate wraps errLate around an error which says only that the caller has gone or that its time has run out.
+// markIfLate wraps err in errLate if it is a timeout or means that the client has disconnected. It returns other errors
+// unchanged.
 func markIfLate(err error) error {
 	for _, late := range []error{os.ErrDeadlineExceeded, io.EOF, unix.EPIPE, unix.ECONNRESET} {
 		if errors.Is(err, late) {

@@ -39,7 +39,7 @@ func (a *Agent) noticeAfterSudo(ctx context.Context, p *system.Peer) string {
 	if err != nil || !exists || s.Caller == "" {
 		return ""
 	}
-	s.Process.PID = p.PID // with sudo -b, the caller is a child of the sudo that started the session
+	s.Process.PID = p.PID // treat the asking process as the session's sudo; with sudo -b, it is a child of the original sudo process
 	found := a.keepDHCPClient(ctx, s, daemons.Read(unit.Child(s.Name())))
 	if len(found) == 0 {
 		return ""
@@ -70,8 +70,10 @@ type searchedSession struct {
 	daemons []system.Stat
 }
 
-// tellOfDaemons warns about each daemon once in the daemon's own session. It also warns in each login of the same user,
-// because the command that started the daemon may have had no terminal. Pass the returned map to the next call.
+// tellOfDaemons warns users that their background processes will be killed when the grant ends. It warns in the session
+// that started the process. That session may have no terminal, so it also warns in each of the same user's logins.
+//
+// The result records the warnings given so far. Pass it to the next call, so that they are not repeated.
 func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) map[toldDaemon]bool {
 	var listeners, withDaemons []searchedSession
 	isYoung := func(p system.Stat) bool { return a.clock.Boot()-p.Started() < daemonAge }

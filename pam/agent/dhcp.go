@@ -11,14 +11,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// This file holds the one way in which a process leaves its grant's unit. If the DHCP client were killed, the host would
-// lose its address when the lease runs out, and not even break-glass could reach it.
+// This file lets a DHCP client that was started under a grant outlive that grant. No other process is ever released
+// from a grant's unit. If the DHCP client were killed, the host would lose its address when the lease runs out, and not
+// even break-glass could reach it.
 
 // keepDHCPClient moves a session's DHCP client out of the grant's unit, so that it survives the grant. It does so only
 // if the grant gives full root, because such a user could start a service anyway. It returns the daemons that remain in
 // the session.
 func (a *Agent) keepDHCPClient(ctx context.Context, s system.Session, all daemons.Processes) (remaining []system.Stat) {
-	g, _ := a.ledger.Lookup(s.AllowedBy()) // an unknown grant gives nothing
+	g, _ := a.ledger.Lookup(s.AllowedBy()) // if the grant is unknown, g is empty and givesRoot is false
 	givesRoot := slices.Contains(g.Accounts, "root") || slices.ContainsFunc(g.Sudo, policy.IsFullRoot)
 	for _, daemon := range all.Daemons(s.Process.PID) {
 		hasLeft := givesRoot && a.handOver(ctx, all.DHCPClient(daemon), string(g.Stem))

@@ -1,18 +1,20 @@
 // Package agent activates and ends grants on this host, and tells sshd and sudo whether a session may start.
 //
-// pam/agent/ledger says which grants are valid. For each of them the agent sets up a window: a systemd unit, the timers
-// that kill it, sudo rules and group memberships. It moves every new session into that unit. Everything that ends a
-// window is in place before the first session starts, so killing the agent can remove access but never add any.
+// pam/agent/ledger says which grants are valid. The agent opens each of them: it sets up a systemd unit, the timers
+// that kill the unit, sudo rules and group memberships. The code calls this setup the grant's window. Every new session
+// is moved into the unit. The timers are in place before the first session starts, so killing the agent can remove
+// access but never add any.
 //
 // The agent assumes that the kernel identifies callers correctly, that systemd's timers fire, and that only root can
-// write to /run/pim-ssh. The fields of a question are unverified claims of the caller. The Observer and the Connection
-// are not trusted: nothing they do or return can allow a session.
+// write to /run/pim-ssh. The fields of a query are unverified input from the caller. The implementations of the
+// Observer and Connection interfaces are not trusted: nothing they do or return can allow a session.
 //
-// A single goroutine, the loop, opens and closes windows; one pass over all grants is a round. Answering a question
-// only reads state and moves a process into an existing unit.
+// A single goroutine, called the loop, opens and ends grants. One pass of the loop over all grants is called a round.
+// The goroutines that answer queries only read state and move processes into existing units.
 //
-// A grant's holder is the user who requested it. Its stem is the ID that its request, unit and principal share. A
-// finding is a problem that the host's own checks found, for which the agent may withhold part of a grant.
+// A grant's holder is the user who requested it. A grant's stem is its ID without the "g-" prefix. The names of its
+// request, systemd unit and SSH principal contain the same stem. A finding is a problem that the host's own checks
+// found. Because of a finding, the agent may withhold (block) some of the access that a grant gives.
 //
 // Read allow.go first (every way to answer "allow"), then login.go and sudo.go (its checks), window.go (the state and
 // its locks), loop.go, open.go and end.go.

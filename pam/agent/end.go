@@ -45,9 +45,9 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	isOver = isOver || refused != nil
 	withheld := s.WhyRoleWithheld(g.Grant)
 	if isOver && refused == nil && s.Remaining(w.sessionsEnd) > 0 {
-		// The grant has expired, but an extension keeps its sessions running. If a finding now blocks the role, end
-		// those sessions too. Clean the grant up for good, because an expired grant cannot be reopened when the finding
-		// goes away.
+		// The grant has expired, but an extension keeps its sessions running. If a finding now blocks the role, those
+		// sessions must end too. An active grant would only be suspended until the finding goes away. An expired grant
+		// can never be reopened, so treat it as refused, which removes it for good.
 		refused = withheld
 	}
 	mustWithhold := !isOver && withheld != nil && !w.withheld
@@ -137,7 +137,7 @@ func (a *Agent) endGrant(ctx context.Context, w *window) error {
 		a.log.Warn("cannot remove the socket directory for tmux and screen", "grant", w.stem.Grant(), "error", err)
 	}
 	if err != nil {
-		return err // the next agent needs the window file, which names the groups
+		return err // keep the grant's file in /run: after a restart, the agent reads from it which groups to clean up
 	}
 	return atomicfile.Remove(a.windowFilePath(w.stem))
 }
@@ -162,7 +162,8 @@ func (a *Agent) endAllButWindowFile(ctx context.Context, w *window) error {
 	return a.config.Units.Close(ctx, w.stem)
 }
 
-// killUnit kills every process in a grant's unit. It needs neither PID 1 nor a new process.
+// killUnit kills every process in a grant's unit, directly through the cgroup. So it works even if systemd hangs or the
+// machine cannot start new processes.
 func (a *Agent) killUnit(ctx context.Context, stem broker.Stem) error {
 	cgroup, exists := a.config.Units.Cgroup(stem)
 	if !exists {
@@ -171,8 +172,10 @@ func (a *Agent) killUnit(ctx context.Context, stem broker.Stem) error {
 	return expiry.KillAll(ctx, map[string]system.Cgroup{stem.Unit(): cgroup})
 }
 
-// stopStarts prevents new sessions under a grant. It removes the sudo rules, and records their removal, before it marks
-// the grant as closed. Otherwise a sudo run that these rules allowed could be attributed to another grant.
+// stopStarts prevents new sessions under a grant.
+//
+// The order matters: it removes the sudo rules and records their removal, and only then marks the grant as closed.
+// Otherwise a sudo run could match one of these rules unnoticed, and be allowed under another of the account's grants.
 func (a *Agent) stopStarts(w *window) error {
 	err := atomicfile.Remove(a.sudoersPath(w.stem))
 	a.noteRemovedRules(w, err == nil)
@@ -197,7 +200,8 @@ func (a *Agent) noteRemovedRules(w *window, areGone bool) {
 	}
 }
 
-// killSessionsInOtherUnits kills the sessions that belong to a grant but live in the unit of another.
+// killSessionsInOtherUnits kills those of a grant's sessions that run in another grant's systemd unit. A session can
+// depend on several grants, but runs in the unit of only one.
 func (a *Agent) killSessionsInOtherUnits(ctx context.Context, stem broker.Stem) error {
 	cgroups := map[string]system.Cgroup{}
 	for _, s := range a.sessions.ofGrant(stem) {

@@ -19,7 +19,9 @@ func (a *Agent) mayBeExempt(account statement.Account) bool {
 	host := a.ledger.Host()
 	for _, role := range a.Policy().Roles {
 		if role.SudoFrom == account && role.Hosts.Selects(host.Name, host.Labels) {
-			return false // a role runs sudo from this account, so an exemption would skip the checks for its rules too
+			// Users run the role's sudo rules from this account, and exempting it would skip the agent's checks for
+			// them too.
+			return false
 		}
 	}
 	risk := finding.Finding{ID: finding.ExemptionReachable, Where: string(account)}
@@ -44,8 +46,8 @@ func (a *Agent) isExemptCaller(account statement.Account, p *system.Peer) (bool,
 	return err == nil, err
 }
 
-// exemptKeys returns the keys that host.yaml allows to log in to an account without a grant. A user's key is never
-// exempt, even if host.yaml listed it before the policy did.
+// exemptKeys returns the keys that host.yaml allows to log in to an account without a grant. It leaves out any key that
+// the policy lists for a user, even if the key was added to host.yaml first.
 func (a *Agent) exemptKeys(account statement.Account) []statement.Key {
 	if a.config.ExemptKeys == nil {
 		return nil

@@ -18,9 +18,9 @@ import (
 // original's timers are moved to the later end in advance, so the agent need not be running when the original expires.
 
 const (
-	// maxUnitLife limits how long a grant's systemd unit, and so its sessions, can last through repeated extensions. A
-	// limit is needed because a unit's RuntimeMaxSec cannot be changed once it has started. The ledger keeps expired
-	// grants for longer than this.
+	// maxUnitLife is the longest that a grant's systemd unit can last, however often the grant is extended. The unit's
+	// sessions end then. There has to be a limit, because RuntimeMaxSec cannot be changed once a unit has started. The
+	// ledger keeps expired grants for longer than this.
 	maxUnitLife = 4 * policy.MaxWindow
 	// idleUnitLife is how long after an extended grant expires its systemd unit is removed, if no sessions run in it.
 	// Otherwise each grant in a series of short extensions would keep a unit and two timers until the last one ends.
@@ -57,8 +57,8 @@ func (a *Agent) lastExtension(s ledger.Snapshot, g broker.Grant) (best *broker.G
 			continue
 		}
 
-		// Check the extension only if this host has not set it up yet. Once set up, it stays in effect even if new
-		// sessions are refused, just as a running session does.
+		// Skip an extension that the host would refuse now, but only if it has not been set up yet. An extension that
+		// is already set up is like a running session: it continues even while new sessions are refused.
 		hasLapsed := next.Tombstone != nil
 		if !hasLapsed && !a.windows.of(stem).onMachine &&
 			(s.MayExtend(next.Grant) != nil || a.ledger.CheckSigners(stem) != nil) {
@@ -110,8 +110,8 @@ func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if err := a.saveWindowFile(w, *extension); err != nil {
 		return err
 	}
-	// Set this only once the file is saved. Otherwise a retry would return early above, and the timers would be
-	// extended although the file is missing.
+	// Set onMachine only once the file is saved, because it makes later calls return early. Otherwise a retry after a
+	// failed save would report success, and the timers would be extended without the file.
 	w.onMachine = true
 	return nil
 }
@@ -128,8 +128,8 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	}
 
 	if w.open != nil {
-		// Mark the timers as unverified, so that the early return below is skipped until the sudo rules have been
-		// removed.
+		// Clear timersFor, so that the check below fails and the expired grant's sudo rules get removed. If removing
+		// them fails, timersFor stays 0 and the next call tries again.
 		w.timersFor = 0
 		a.log.Info("grant expired; its sessions continue under the extension", "grant", g.ID, "extension", extension.ID,
 			"until", sessionsEnd.Wall)
@@ -148,9 +148,9 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	return true, err
 }
 
-// endContinuedSessions is called when the extension g ends early. It ends the sessions of the earlier, expired grants
-// that g kept running, which are still in those grants' units. It reports whether that succeeded, because the host must
-// not confirm g's end before they are gone.
+// endContinuedSessions is called when the extension g ends early. Earlier grants may have expired while g kept their
+// sessions running, in those grants' own units. It ends those sessions, and reports whether that succeeded. The host
+// must not confirm that g has ended while any of them remain.
 func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g ledger.Grant) (isDone bool) {
 	isDone = true
 	for g.Extends != "" {
@@ -203,7 +203,7 @@ func (a *Agent) firstToEnd(s system.Session) broker.Stem {
 		g, _ := a.ledger.Lookup(stem)
 		w := a.windows.find(stem)
 		if w == nil || !w.onMachine || g.EndedEarly() {
-			continue // ending that grant kills the session anyway
+			continue // skip a grant that has ended or is not set up; its cleanup kills the session in whichever unit it runs
 		}
 		if left := a.clock.Remaining(w.sessionsEnd); left < least {
 			first = stem

@@ -16,7 +16,8 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// findingsFile keeps the findings across a restart. The agent uses them until its first check of the host.
+// findingsFile stores the host's findings across restarts. A restarted agent uses the stored findings until it has
+// checked the host again.
 const findingsFile = "holes.json"
 
 // SetFindings stores the result of the latest check of this host. Findings can only block access, never allow it.
@@ -73,7 +74,9 @@ func (a *Agent) loadFindings() []finding.Finding {
 	}
 
 	for i, h := range findings {
-		if h.Kind == "" { // written by 0.1.0, where every finding blocked all access; keep that until the first check
+		// Version 0.1.0 saved findings without a Kind, and every finding blocked all access. Keep blocking until the
+		// host has been checked again.
+		if h.Kind == "" {
 			findings[i].Withholds = finding.Parts(finding.Logins + " " + finding.SudoRules + " " + finding.Groups)
 		}
 	}

@@ -21,7 +21,8 @@ const loginDelay = 5 * time.Second
 // account from them otherwise.
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && a.mayStart(s, "", g) == nil &&
-		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // a finding prevents joining, but does not end a membership
+		// A finding can prevent adding the account to the groups, but does not remove it.
+		(w.joined || s.WhyWithheld(finding.Groups, g) == nil)
 	switch {
 	case want && w.joined && a.groups.FilesExist(w.membership):
 		if s.Boot < w.lateLoginsUntil {
@@ -58,9 +59,12 @@ func (a *Agent) leaveGroups(ctx context.Context, w *window) error {
 	return nil
 }
 
-// userdbFilesRemoved reports whether the userdb files that put the account in a grant's groups have disappeared. That
-// happens if the clock is set forward, so that the expiry timers fire and remove the files, and is then set back. So
-// the caller must set new timers before it restores the files.
+// userdbFilesRemoved reports whether the files in /run/userdb that put the account in a grant's groups have
+// disappeared.
+//
+// That happens if the clock jumps forward and then back: the expiry timers fire and remove the files, but the grant is
+// still valid afterwards. The timers have then been used up, so the caller must set new ones before it restores the
+// files.
 func (a *Agent) userdbFilesRemoved(w *window) bool {
 	return w.joined && !a.groups.FilesExist(w.membership)
 }

@@ -18,26 +18,28 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// For an SSO user who is not listed in the policy, the account name comes from the identity provider. We call that name
-// a claim, and check that it is not a reserved account, such as a role's or a listed user's. The check compares uids,
-// because a directory service may map many spellings of a name to one uid. It runs outside the agent's loop, because a
-// directory service can hang. Until the claim is accepted, the grant gives only the access that does not need the
-// user's own account.
+// If an SSO user is not listed in the policy, their account name comes from the identity provider. We call that name a
+// claim. This file checks that a claim does not name a reserved account, such as one that belongs to a role or a listed
+// user. Until the check passes, the grant gives only the access that does not need the user's own account.
+//
+// The check compares uids, because a directory service may map many spellings of a name to one uid. It runs outside the
+// agent's loop, because a directory service can hang.
 
 const (
 	// claimPatience is how long the agent delays opening a new grant while the user's account name is being checked.
 	// After that, it opens the grant without the account, and has to set it up again when the check finishes.
 	claimPatience = 300 * time.Millisecond
-	// How long to wait before checking a claimed account name again. A new policy revision triggers a check at once.
+	// How long to wait before checking a user's account name again, after it was refused or accepted. A new policy
+	// revision triggers a check at once.
 	refusedClaimPause  = 20 * time.Second
 	acceptedClaimPause = 10 * time.Minute
 )
 
-// errAccountTaken is wrapped by every error that refuses a user's claim to an account. Any other error means that the
-// claim could not be checked.
+// errAccountTaken means that the user may not use the account that the identity provider named. Every such refusal
+// wraps it. Any other error means that the name could not be checked.
 var errAccountTaken = errors.New("the identity provider must supply the user's own account name")
 
-// claimCheck is the result of the last check of the account name that a grant claims for its holder.
+// claimCheck is the result of the last check of whether a user may use the account name in their grant.
 type claimCheck struct {
 	revision uint64
 	account  statement.Account // the account on this host that the claimed name resolved to; "" if none
@@ -45,14 +47,16 @@ type claimCheck struct {
 	reported string            // the error that was last reported
 }
 
-// needsAccount reports whether a grant gives something to its holder's own account.
+// needsAccount reports whether a grant uses the user's personal account: for sudo rules, Unix groups or logins.
 func needsAccount(g broker.Grant) bool {
 	return (len(g.Sudo) > 0 && g.SudoFrom == "") || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
 }
 
-// untilClaimIsChecked returns how much longer to delay opening a grant whose account name is still being checked. The
-// delay is longer if the user is already in the grant's Unix groups, as after a restart of the agent. Opening the grant
-// without the account would remove those groups, and so kill the user's sessions.
+// untilClaimIsChecked returns how much longer to wait for the check of the user's account name. After that, the grant
+// is opened without the access that needs the account.
+//
+// The wait is longer if the account is already in the grant's Unix groups, as after a restart of the agent. Giving up
+// would then remove the account from those groups, and so kill the user's sessions.
 func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Duration {
 	if g.Claim == nil || g.IsClaimChecked || !needsAccount(*g.Claim) {
 		return 0
@@ -66,8 +70,8 @@ func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Dur
 	return w.claimSeenAt + claimPatience - now
 }
 
-// checkClaims checks the account names that grants claim for their holders. It runs after each round of the agent's
-// loop, until ctx ends.
+// checkClaims checks whether users may use the account names in their grants. It runs until ctx ends, and the agent's
+// loop wakes it at the start of a round.
 func (a *Agent) checkClaims(ctx context.Context) {
 	checks := map[broker.Stem]claimCheck{}
 	for {

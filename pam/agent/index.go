@@ -14,9 +14,9 @@ import (
 // index finds open grants by account, so that logins and sudo do not get slower as more grants are open. It allows
 // nothing: callers check every grant that it returns.
 type index struct {
-	mu       sync.RWMutex               // guards the maps, and is held for one call
+	mu       sync.RWMutex               // guards the maps; released before each method returns
 	byCaller stemsBy[statement.Account] // grants by the account that runs sudo
-	byUID    stemsBy[uint32]            // grants by the uid that sudo's caller had when the grant opened
+	byUID    stemsBy[uint32]            // like byCaller, but keyed by the uid that the account had when the grant opened
 	byHolder stemsBy[statement.Account] // grants by the holder's own account
 	byLogin  stemsBy[statement.Account] // grants by the account that they allow logins to
 	keys     map[broker.Stem]indexKeys

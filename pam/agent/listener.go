@@ -19,11 +19,11 @@ import (
 type Listener struct {
 	MaxAtOnce int // connections that are answered at a time; more wait in the kernel
 
-	sessions sync.WaitGroup // goroutines that outlive their answer; Serve waits for them
+	sessions sync.WaitGroup // goroutines that keep working on a session after its query was answered; Serve waits for them
 	log      *slog.Logger
 	socket   *net.UnixListener
 	clock    clock.Clock
-	shares   inflight.Queue[uint32] // concurrency slots for each account, by uid
+	shares   inflight.Queue[uint32] // limits how many queries each unprivileged uid may have in progress
 }
 
 const (

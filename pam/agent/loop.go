@@ -16,7 +16,7 @@ type loopState struct {
 	maySudo    map[statement.Account]bool       // the accounts that may run sudo now
 
 	lostRights lostRights
-	isIdle     bool          // the timer, not an event, started this round, and nothing is about to end
+	isIdle     bool          // this round of the loop is a routine poll: no event triggered it, and no deadline is near
 	watchdogAt time.Duration // boottime of the last call of Watchdog; 0 before the first
 }
 
@@ -56,7 +56,8 @@ func (a *Agent) runLoop(ctx context.Context) {
 				a.log.Error("cannot reload the state directory; the grants and the policy in memory stay in effect", "error", err)
 			}
 		case <-a.clock.After(pause):
-			a.loop.isIdle = pause >= shortPause // after a shorter sleep, some deadline is due, so the next round is urgent
+			// The loop sleeps less than shortPause only to meet a deadline, and then the next round is urgent.
+			a.loop.isIdle = pause >= shortPause
 		}
 	}
 }
@@ -77,9 +78,9 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	}
 	a.loop.extensions = a.ledger.Extensions()
 	a.loop.maySudo = a.accountsWithSudo()
-	// checkNewRevision may close a grant for a moment, so it must run after accountsWithSudo. Otherwise the account
-	// would seem to have no usable grant, and the hidden sudo rules of its other grants would be restored (see
-	// sudorules.go).
+	// Call checkNewRevision after accountsWithSudo, because it may close a grant for a moment. accountsWithSudo would
+	// then conclude that the account has no usable grant. That would wrongly restore the sudo rules of the account's
+	// unusable grants; see sudorules.go.
 	a.checkNewRevision()
 	pause := a.endSessionsWithoutRights(ctx)
 
@@ -92,8 +93,8 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 			<-a.clock.After(yieldPause)
 		}
 		isStale := a.clock.Wall().Sub(s.Wall).Abs() > snapshotLife
-		// Refresh the snapshot only when it is old. Most grants take a microsecond to process, but ending one can take
-		// half a second.
+		// Most grants take only a microsecond to process, so many can share one snapshot. But ending a grant can take
+		// half a second, so take a new snapshot once the current one is old.
 		if isStale {
 			s = a.Snapshot()
 			a.signalAlive(s.Boot)
@@ -122,8 +123,8 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 			break
 		}
 		a.signalAlive(s.Boot)
-		// Keep ending sessions in between opening grants. After a policy revision many grants may have to be reopened,
-		// and sessions that must end cannot wait for all of them.
+		// Each time that we open a grant, also continue ending sessions. After a policy revision there may be many
+		// grants to reopen, and that must not delay the sessions that have to end.
 		untilEnd := a.endIfOver(ctx, s, w)
 		untilOpen := a.openIfDue(ctx, w)
 		untilSessionCheck := a.endSessionsWithoutRights(ctx)

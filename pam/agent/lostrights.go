@@ -24,8 +24,8 @@ import (
 // the running sessions against each new revision. It cannot know which rule allowed a sudo run, so it ends a session if
 // any right that could have allowed it is gone.
 
-// lostRights tracks the termination of sessions that must end although their grants are still valid. Only the loop uses
-// it.
+// lostRights tracks sessions that are being ended although their grants are still valid, for example because a policy
+// revision removed their sudo rule. Only the agent's loop uses it.
 type lostRights struct {
 	checked     statement.PolicyRef // the revision that the sessions were last checked against; zero if unknown
 	sessions    map[uint64]string   // the reason for ending each session, by session number
@@ -41,12 +41,14 @@ func (n *lostRights) add(session uint64, why string) {
 	n.sessions[session] = why
 }
 
-// checkedFile, in /run, names the last revision for which all sessions that lost their access were ended. After a
-// restart, the agent compares the current policy with that revision.
+// checkedFile, in /run, holds the last policy revision that the running sessions were checked against. It is written
+// only once all sessions that failed the check have ended. A restarted agent compares that revision with the current
+// policy, to find sessions that have lost their access since.
 const checkedFile = "held.json"
 
-// readCheckedRevision returns the policy revision in checkedFile, or zero if the file is missing. That is not an error:
-// either all sessions started under the current revision, or the previous agent did not write this file.
+// readCheckedRevision returns the policy revision that the running sessions were last checked against, or zero if
+// checkedFile is missing. A missing file is not an error. It means that all sessions started under the current
+// revision, or that the previous agent did not write this file.
 func (a *Agent) readCheckedRevision() (checked statement.PolicyRef) {
 	data, err := os.ReadFile(filepath.Join(a.config.RunDir, checkedFile))
 	if err == nil {
@@ -70,7 +72,8 @@ func (a *Agent) writeCheckedRevision() {
 	}
 }
 
-// checkNewRevision finds the sessions that must end when the policy revision is new. It costs nothing otherwise.
+// checkNewRevision checks the running sessions against a new policy revision, and queues those that must end. If the
+// policy has not changed, it returns at once.
 func (a *Agent) checkNewRevision() {
 	n := &a.loop.lostRights
 	chain := a.ledger.Chain()
@@ -157,8 +160,8 @@ func losesRight(s system.Session, before, now []policy.Role) bool {
 	})
 }
 
-// endSessionsWithoutRights takes the next step to end the sessions in lostRights, and returns how long until the step
-// after it.
+// endSessionsWithoutRights ends the sessions that are queued in a.loop.lostRights. That takes several steps, from a
+// warning to SIGKILL, so it performs those that are due and returns how long to wait before the next call.
 func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	n := &a.loop.lostRights
 	for session, why := range a.sessions.takeEnds() {

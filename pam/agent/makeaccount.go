@@ -46,7 +46,7 @@ func (a *Agent) checkNameIsUnused(g broker.Grant) error {
 		other := cmp.Or(held.Claim, &held.Grant)
 		hasName := other.Account.Folded() == g.Account.Folded() && other.SignIn.ProvidersWord() && !other.SignIn.SameSubject(g.SignIn)
 		switch {
-		case held.Refused != nil: // the ledger does not know which account a refused grant used
+		case held.Refused != nil: // this grant does not verify, so its account name is unknown and could be the same
 			if a.mayBeSetUp(stem) {
 				return fmt.Errorf("grant %s must first be removed from this host: try again in a moment", held.ID)
 			}
@@ -58,15 +58,16 @@ func (a *Agent) checkNameIsUnused(g broker.Grant) error {
 	return nil
 }
 
-// mayBeSetUp reports whether any part of a grant may be set up on this host. The window file is written first and
-// removed last.
+// mayBeSetUp reports whether any part of a grant may be set up on this host. It only has to check for the grant's
+// windowFile in /run, because that is created before everything else and removed last.
 func (a *Agent) mayBeSetUp(stem broker.Stem) bool {
 	_, err := os.Lstat(a.windowFilePath(stem))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// dropOldNames runs after a user's account may have been renamed. It clears the old name from that user's other grants,
-// which removes their sudo rules. If those rules stayed, checkRulesUsed would refuse sudo under the new name.
+// dropOldNames is called after a user's account may have been renamed. If the user's other grants still have the old
+// account name, it clears that name, which makes the agent remove their sudo rules. Those leftover rules would
+// otherwise make checkRulesUsed refuse sudo from the renamed account.
 func (a *Agent) dropOldNames(ctx context.Context, g broker.Grant) {
 	for _, other := range a.ledger.Claims() {
 		if other.Account == "" || other.Account == g.Account || !other.SignIn.SameSubject(g.SignIn) {

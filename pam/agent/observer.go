@@ -24,8 +24,8 @@ type Observer interface {
 	GrantOpened(broker.Grant)
 	// GrantClosed is called when a grant is over and its unit has no processes.
 	GrantClosed(broker.Stem)
-	// Recovered is called once, when New has cleaned up after the previous agent. isClosed reports whether a grant
-	// ended while no agent was running. It must not be called after Recovered has returned.
+	// Recovered is called once at startup, after the cleanup of what the previous agent left. The isClosed callback
+	// reports whether a grant ended while no agent was running. That callback is valid only until Recovered returns.
 	Recovered(isClosed func(broker.Stem) bool)
 	// PrivilegesChanged is called when a policy was applied to /etc.
 	PrivilegesChanged()
@@ -90,8 +90,8 @@ func (a *Agent) reportEndOnce(w *window) {
 	w.endUnreported = false
 	sessions, processes := w.termination.Found()
 	if g.Refused != nil && sessions == 0 && !a.observer.HasRoom() {
-		// The report queue is full. Do not displace another report for an unverified grant without sessions, which a
-		// broker may have forged.
+		// Skip the report, because the queue is full and adding to it would drop another report. This grant does not
+		// verify and had no sessions, so a broker may just have made it up.
 		return
 	}
 	if g.Tombstone != nil && (isNew || sessions > 0) {

@@ -16,8 +16,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// open activates a grant. It sets up the window file, the unit, its timers (which are read back) and the sudo rules
-// before it lets sessions start, so no session exists without the timers that end it.
+// open activates a grant. It saves the grant's deadline to /run, starts its systemd unit and expiry timers, verifies
+// the timers, and writes the sudo rules. Only then does it let sessions start, so no session ever runs without the
+// timers that end it.
 func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if w.failedOpens == 0 && !w.joined {
 		held, _ := a.ledger.Lookup(g.Stem)
@@ -73,7 +74,8 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	return nil
 }
 
-// prepareWindow checks a grant's account, looks up its groups, and saves its window file.
+// prepareWindow does the first steps of opening a grant. It checks that the account was not created for another user,
+// looks up the grant's Unix groups, and saves the grant's deadline and groups to /run.
 func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, end clock.Deadline) error {
 	if err := a.checkOwner(g, g.Account); err != nil {
 		return err
@@ -93,8 +95,9 @@ func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, en
 // startUnit starts a grant's systemd unit, and sets the timers that kill its sessions at sessionsEnd. If the grant has
 // an extension, sessionsEnd is the extension's end.
 //
-// It first saves the extension's deadline, in case the agent restarts. A new end time can also change which of a
-// session's grants ends first, so it moves such sessions to the right unit.
+// Two steps come first. It saves the extension's deadline, in case the agent restarts. And it calls moveSessions: a
+// session with several grants must run in the unit of the grant that ends first, and the new end time may change which
+// grant that is.
 func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessionsEnd clock.Deadline,
 	extension *broker.Grant) (system.Cgroup, error) {
 	if err := a.saveExtension(extension); err != nil {
@@ -137,7 +140,8 @@ func (a *Agent) checkUnit(s ledger.Snapshot, w *window) {
 	a.log.Warn("a grant must be set up again", "grant", w.stem.Grant(), "why", errors.Join(errUnitStopped, err))
 }
 
-// openIfDue opens a grant whose window has begun, and returns how long until the loop must look at it again.
+// openIfDue sets up a grant on this host if its start time has come, or updates its setup if needed. It returns the
+// time until the agent's loop must check the grant again.
 func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 	s := a.Snapshot()
 	g, rest := a.untilDue(s, w)
@@ -169,9 +173,11 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 	return 0
 }
 
-// untilDue returns the time until a window must be opened or corrected, or at most 0 if that is due now. A window with
-// groups is always due, because its memberships must be checked. It also returns the grant that it examined, because a
-// policy revision may replace the ledger's copy at any time.
+// untilDue returns the time until a grant must be opened, or its setup corrected. The result is at most 0 if that is
+// due now. An open grant with Unix groups is always due, so that its memberships are checked in every round.
+//
+// It also returns the copy of the grant that it examined. The caller should use that copy, because a policy revision
+// can change the ledger's copy at any time.
 func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Duration) {
 	held, known := a.ledger.Lookup(w.stem)
 	g := held.Grant
@@ -193,11 +199,13 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 		if wait := g.From.Std().Sub(s.Wall); wait > 0 {
 			return g, min(shortPause, wait)
 		}
-		// No time is known at which the grant becomes valid. That takes a change in the ledger or of the clock, so keep
-		// polling.
+		// The grant's start time has passed, but something else keeps it from opening. We cannot tell when the ledger
+		// or the clock will change to allow it, so keep polling.
 		return g, shortPause
 	case !w.onMachine && a.ledger.CheckSigners(w.stem) != nil:
-		return g, shortPause // do not set up a grant with a blocked signer, because it could then extend running sessions
+		// Do not set up a grant that a blocked key has signed. If the grant is an extension, setting it up would
+		// prolong running sessions.
+		return g, shortPause
 	default:
 		return g, max(w.nextOpenAt-s.Boot, w.untilClaimIsChecked(s.Boot, held))
 	}
@@ -206,7 +214,8 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 // mayHaveLateTimers reports whether a grant's expiry timers may be set too late. That happens if the grant has been
 // shortened or has lost an extension, or if this agent has not verified the timers yet.
 func (a *Agent) mayHaveLateTimers(s ledger.Snapshot, w *window, g broker.Grant) bool {
-	if !w.onMachine || hostverify.CheckHost(g, s.Host) != nil { // endIfOver ends a grant that no longer covers the host
+	// If the grant no longer applies to this host, its timers do not matter, because endIfOver ends it.
+	if !w.onMachine || hostverify.CheckHost(g, s.Host) != nil {
 		return false
 	}
 	if _, exists := a.cgroupOf(w.stem); !exists {

@@ -30,7 +30,8 @@ type OwnAccounts interface {
 	Note(account statement.Account) (isNew bool, err error)
 }
 
-// mayHaveClaims reports whether a grant under the policy can name an account that must first be checked or created.
+// mayHaveClaims reports whether the agent may have to check or create users' accounts under this policy. That is so if
+// the policy has an identity provider, or a role that creates accounts.
 func mayHaveClaims(doc *policy.Document) bool {
 	for _, role := range doc.Roles {
 		if role.OwnAccount == policy.OwnAccountCreate {
@@ -48,7 +49,8 @@ func (a *Agent) checkOwner(g broker.Grant, account statement.Account) error {
 	return a.config.OwnAccounts.CheckOwner(a.ledger.Chain(), g, account)
 }
 
-// checkGivesLogin accepts the role's accounts, and the holder's own account if the role allows that.
+// checkGivesLogin returns an error unless the grant allows logging in to the account. A grant allows the accounts that
+// its role lists and, if the role says so, the user's personal account.
 func (a *Agent) checkGivesLogin(g ledger.Grant, account statement.Account) error {
 	switch {
 	case slices.Contains(g.Accounts, account):
@@ -63,8 +65,11 @@ func (a *Agent) checkGivesLogin(g ledger.Grant, account statement.Account) error
 
 var errOtherAccount = errors.New("does not allow logging in as")
 
-// grantCertificates returns the keys in sshd's SSH_AUTH_INFO_0 that may name a grant. It must find every key that
-// pim_used_grant_certificate finds. Otherwise the agent could allow the login without checking that certificate.
+// grantCertificates returns the keys of a login that could be a grant's certificate. info is sshd's SSH_AUTH_INFO_0,
+// which lists how the user authenticated.
+//
+// The result must include every key that the PAM module treats as such a certificate (see its C function
+// pim_used_grant_certificate). Otherwise the agent could allow the login without checking that certificate.
 func grantCertificates(info string) (found []string) {
 	principalPrefix := []byte(broker.Stem("").Principal())
 	for line := range strings.Lines(info) {

@@ -19,8 +19,8 @@ type progress struct {
 	unwritten atomic.Pointer[grantFailure] // the latest failure to write sudo rules
 }
 
-// OwnFindings returns the problems that the agent detects without doctor's checks. It omits reasons to refuse a
-// session, which Snapshot.MayStartPart returns.
+// OwnFindings returns the problems that the agent notices by itself, without running the checks of package doctor. It
+// does not include the reasons for refusing new sessions; call Snapshot.MayStartPart for those.
 func (a *Agent) OwnFindings() []finding.Finding {
 	return slices.Concat(
 		a.shortages.Findings(),
@@ -64,8 +64,8 @@ func (a *Agent) stillFails(f *grantFailure) (ledger.Grant, bool) {
 	return g, err == nil && a.clock.Now() < g.Until
 }
 
-// unopenedFinding returns a finding while the agent is retrying a grant that failed to open and no other grant has
-// opened since, because the next grant would probably fail too.
+// unopenedFinding returns a finding if the latest attempt to open a grant failed and the agent is still retrying. A new
+// grant would then probably fail too.
 func (a *Agent) unopenedFinding() []finding.Finding {
 	failure := a.progress.unopened.Load()
 	g, fails := a.stillFails(failure)

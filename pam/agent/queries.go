@@ -32,7 +32,7 @@ func (a *Agent) UnitsWithSessions() map[broker.Stem]system.Cgroup {
 	return units
 }
 
-// OpenGrants returns how many grants are open, and have not ended.
+// OpenGrants returns the number of grants that are set up on this host and have not ended.
 func (a *Agent) OpenGrants() (n int) {
 	for _, g := range a.ledger.Find(func(broker.Grant) bool { return true }) {
 		if open, _ := a.windows.state(g.Stem); open != nil {
@@ -42,15 +42,17 @@ func (a *Agent) OpenGrants() (n int) {
 	return n
 }
 
-// LimitsUsed returns for each limit of the agent how much of it is used, from 0 to 1.
+// LimitsUsed returns how close the agent is to each of its capacity limits, by name. 0 means unused, and 1 means full.
 func (a *Agent) LimitsUsed() map[string]float64 {
 	return map[string]float64{"ends": a.ledger.EndsUsed(),
 		"session_connections": float64(a.sessions.connectionCount()) / float64(a.maxConnections)}
 }
 
-// SudoGrantOf finds the grant for an entry in sudo's log, given the account that ran sudo and the time. It returns the
-// account's first valid grant with sudo rules. The log is read with a delay, so it also considers grants that have
-// ended since. It returns false if the account is shared and the candidate grants belong to different users.
+// SudoGrantOf finds the grant that an entry in sudo's log belongs to, given the account that ran sudo and the time. It
+// picks the first valid grant that gives the account sudo rules. The log is read with a delay, so grants that have
+// ended since then count too.
+//
+// It returns false if there is no such grant, or if several users have one, as can happen with a shared account.
 func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) {
 	host := a.ledger.Host()
 	fits := func(g broker.Grant) bool {
@@ -60,8 +62,9 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 
 	for _, stem := range a.ledger.Stems() {
 		g, _ := a.ledger.Lookup(stem)
-		// If a grant ended before the agent restarted, its account name is never checked again. Use the unchecked name,
-		// which is safe because the result is only for a report.
+		// The ledger leaves a grant's account name blank until the agent has checked it. After a restart, that never
+		// happens for grants that have already ended. So use the unchecked name, which is safe because the result is
+		// only for a report.
 		if g.Claim != nil && !g.IsClaimChecked {
 			g.Grant = *g.Claim
 		}
@@ -79,8 +82,8 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 		return "", false
 	}
 
-	// Times are in whole seconds, so a grant that ended in the same second may have ended just before sudo ran. Prefer
-	// a grant that lasted longer.
+	// Prefer a grant that was still active after the second in which sudo ran. Times are in whole seconds, so a grant
+	// that ended in that same second may have ended just before sudo ran.
 	lasted := slices.IndexFunc(found, func(g ledger.Grant) bool { return g.Tombstone == nil || g.Tombstone.At > at })
 	return found[max(0, lasted)].Stem, true
 }

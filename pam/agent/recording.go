@@ -22,7 +22,7 @@ type Recorder interface {
 	Missed(system.Session)
 }
 
-// SessionOf returns the session in which a process runs. A sudo session may still be pending.
+// SessionOf returns the session in which a process runs. That may be a sudo session whose command has not started yet.
 func (a *Agent) SessionOf(p *system.Peer) (system.Session, error) {
 	in, name, err := system.GrantOfProcess(p.PID)
 	if err = errors.Join(err, p.CheckAlive()); err != nil {
@@ -51,9 +51,10 @@ func stricter(a, b policy.Record) policy.Record {
 	return a
 }
 
-// recordingOfSudo returns the strictest recording setting among the grants of a sudo run. The run is also recorded if
-// any other open grant of the calling account has recording on. sudo then logs the terminal for all of that account's
-// commands, whichever rule matches, and a recorder has to consume that log.
+// recordingOfSudo returns the recording setting for a sudo run, which is the strictest among the run's grants.
+//
+// It also turns recording on if any other open grant of the calling account is recorded. That grant's sudoers file
+// makes sudo log the terminal for all of the account's commands, and a recorder must be there to read the log.
 func (a *Agent) recordingOfSudo(caller statement.Account, grants []ledger.Grant) (record policy.Record) {
 	for _, g := range grants {
 		record = stricter(record, g.Record)
@@ -121,15 +122,16 @@ func (a *Agent) recorderFinding() []finding.Finding {
 	return nil
 }
 
-// raiseRecording applies a new revision's stricter recording settings to the running sessions. A recorder cannot attach
-// to a running session, so an unrecorded session is reported as a gap, or is ended if recording is now required.
+// raiseRecording updates the running sessions if a new policy revision has stricter recording settings. Recording
+// cannot begin in the middle of a session. So a session that should now be recorded is reported as unrecorded, and is
+// ended if its role now requires recording.
 func (a *Agent) raiseRecording() {
 	for _, s := range a.sessions.list() {
 		before := s.Record
 		for i, stem := range s.Grants {
 			g, _ := a.ledger.Lookup(stem)
-			// For a sudo run, all its grants count. For a login, only the grant that allowed it counts; any others just
-			// gave it Unix groups.
+			// A sudo run takes its recording setting from all its grants. A login takes it only from the grant that
+			// allowed the login, which is listed first. Its other grants just gave it Unix groups.
 			if s.Caller != "" || (i == 0 && slices.Contains(g.Logins(), s.Account)) {
 				s.Record = stricter(s.Record, a.Policy().Roles[g.Role].Record)
 			}

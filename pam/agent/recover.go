@@ -16,8 +16,8 @@ import (
 	"pim-ssh/pam/groups"
 )
 
-// recover ends everything that an earlier agent left on the machine and that belongs to no live grant. The agent
-// answers no question before that is done.
+// recover runs at startup, before the agent answers any query. It goes through the units and files that the previous
+// agent left, keeps those of active grants, and removes the rest.
 func (a *Agent) recover(ctx context.Context) error {
 	stems, err := a.findLeftovers(ctx)
 	if err != nil {
@@ -65,7 +65,8 @@ func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 				stems = append(stems, stem)
 				continue
 			}
-			path := filepath.Join(a.config.RunDir, dir, f.Name()) // the agent did not create this file
+			// The file is not named after a grant, so the agent did not create it.
+			path := filepath.Join(a.config.RunDir, dir, f.Name())
 			a.log.Warn("removed a file that does not belong to any grant", "file", path, "error", os.RemoveAll(path))
 		}
 	}
@@ -99,8 +100,9 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 
 	a.log.Warn("cleaning up a grant that is no longer active", "grant", w.stem.Grant(), "why", why)
 	if err := a.endGrant(ctx, w); err != nil {
-		// A process that cannot be killed, as on a hung disk, must not keep the agent from serving other grants. Once
-		// this grant's sudo rules are gone, no session can start under it, and the agent's loop finishes the cleanup.
+		// The cleanup failed, perhaps because a process is stuck on a hung disk and cannot be killed. Let the agent
+		// start anyway, so that other grants work, provided that this grant's sudo rules are gone. No session can then
+		// start under the grant, and the agent's loop finishes the cleanup later.
 		if _, rules := os.Lstat(a.sudoersPath(w.stem)); known && errors.Is(rules, os.ErrNotExist) {
 			w.setJoined(len(w.membership.Groups) > 0)
 			a.log.Error("cannot end a grant; trying again", "grant", w.stem.Grant(), "error", err)
@@ -140,8 +142,10 @@ func (a *Agent) keepUntil(g ledger.Grant) (clock.Deadline, error) {
 	return clock.Deadline{}, errors.New("the grant has expired")
 }
 
-// adoptSessions takes over a grant's sessions after a restart, and ensures that their numbers are not reused. It kills
-// sessions that the previous agent died before saving, because it cannot tell which grants they must end with.
+// adoptSessions takes over a grant's sessions after a restart, and ensures that their numbers are not reused.
+//
+// The previous agent may have died before it saved a session. Such a session is killed, because we cannot tell which
+// grants it depends on.
 func (a *Agent) adoptSessions(ctx context.Context, stem broker.Stem) error {
 	cgroup, _ := a.cgroupOf(stem)
 	names := cgroup.SessionNames()

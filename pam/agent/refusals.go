@@ -16,7 +16,8 @@ import (
 // This file words refusals for users, and suggests a command to try. Nothing in it returns a verdict, so it cannot
 // allow a session.
 
-// hintFor returns the fixed hint for a refusal's reason, or the given hint if that reason has none.
+// hintFor returns the advice to show with a refusal. A few errors always get the same advice. For all others it returns
+// the hint argument.
 func hintFor(why error, hint string) string {
 	switch {
 	case errors.As(why, new(ledger.StaleError)):
@@ -31,7 +32,8 @@ func hintFor(why error, hint string) string {
 
 const missingAccountHint = "ask a steward to add own_account: create or sudo_from to the role"
 
-// maxText keeps an answer well below wire.MaxAnswer.
+// maxText is the maximum length of a refusal message. It keeps the whole answer well below the protocol's size limit,
+// wire.MaxAnswer.
 const maxText = 600
 
 // refusalText formats a refusal as one line, with the reason and a command to try. `pim-ssh sudo` of every release
@@ -76,15 +78,16 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 	return slices.Min(fitting)
 }
 
-// IsForDirectory reports whether SSO users whom the policy does not list may hold a role with their own account.
+// IsForDirectory reports whether the role is open to SSO users who are not listed in the policy, and whose identity
+// provider supplies a Unix account name for them.
 func IsForDirectory(doc *policy.Document, role policy.Role) bool {
 	return slices.ContainsFunc(policy.DirectoryGroups(role.AskerNames()), func(group policy.Name) bool {
 		return doc.Issuers[doc.IssuerOf(group)].Account != ""
 	})
 }
 
-// whyNotService explains why a PAM service other than sshd and sudo is refused. Its processes would not be in any
-// grant's unit.
+// whyNotService returns the refusal message and hint for a PAM service other than sshd and sudo, such as su. Those
+// services are refused because their processes would run outside any grant's systemd unit.
 func (a *Agent) whyNotService(service string, account statement.Account) (hint string, why error) {
 	host := a.ledger.Host().Name
 	doc := a.Policy()

@@ -21,20 +21,21 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// registry holds the sessions that run, and a copy of each in dir (in /run), so that a restarted agent knows to which
-// grants each session belongs.
+// registry tracks the running sessions. It also saves each session to a file in /run, so that a restarted agent knows
+// which grants the session belongs to.
 type registry struct {
 	dir     string
 	space   *reserve.Headroom // may be nil
 	writing sync.Mutex        // guards the files in dir; locked before mu
 
-	mu          sync.Mutex // guards the fields below, and is never held over a system call that may wait
+	mu          sync.Mutex // guards the fields below; never held during a system call that may block
 	all         map[uint64]system.Session
-	lastNumber  uint64                        // the highest session number assigned so far
-	connections int                           // the number of sessions that keep a connection to the agent open
-	starting    map[uint64]*system.OpenCgroup // cgroups of the started sessions for which finishStart has not run yet
-	prepared    map[broker.Stem][]emptyCgroup // empty cgroups for the next sessions, by unit
-	ends        map[uint64]string             // sessions queued for the loop to end, with the reasons
+	lastNumber  uint64 // the highest session number assigned so far
+	connections int    // the number of sessions that keep a connection to the agent open
+	// The open cgroup of each session, by session number, between the calls of start and finishStart.
+	starting map[uint64]*system.OpenCgroup
+	prepared map[broker.Stem][]emptyCgroup // empty cgroups for the next sessions, by unit
+	ends     map[uint64]string             // sessions queued for the loop to end, with the reasons
 }
 
 // emptyCgroup is a cgroup that was made for a later session, with the number of that session.
@@ -60,7 +61,7 @@ func loadSessions(dir string, log *slog.Logger) (*registry, error) {
 		prepared: map[broker.Stem][]emptyCgroup{}, ends: map[uint64]string{}}
 	for _, e := range entries {
 		if atomicfile.IsTemporary(e.Name()) {
-			continue // an interrupted write of a session that never started
+			continue // a temporary file, left by an agent that died while saving a session
 		}
 		s, err := readSession(filepath.Join(dir, e.Name()))
 		if err != nil {
@@ -89,8 +90,8 @@ func readSession(path string) (system.Session, error) {
 	return s, nil
 }
 
-// start gives the session a number and moves its process into a cgroup of its own in the unit. The caller answers the
-// question and then calls finishStart at once.
+// start registers a new session. It assigns a session number, and moves the session's process into its own cgroup
+// inside the grant's unit. The caller must answer the PAM module, and then promptly call finishStart.
 func (r *registry) start(s system.Session, unit system.Cgroup) (system.Session, error) {
 	next, err := r.takePrepared(s.Stem, unit)
 	if err != nil {
@@ -105,14 +106,17 @@ func (r *registry) start(s system.Session, unit system.Cgroup) (system.Session, 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.starting[s.N] = next.cgroup
-	r.all[s.N] = s // register the session only now, because the agent removes the empty cgroups of registered sessions
+	// Register the session only after its process is in the cgroup. The agent's loop treats a registered session with
+	// an empty cgroup as ended, and removes the cgroup.
+	r.all[s.N] = s
 	if s.Connected {
 		r.connections++
 	}
 	return s, nil
 }
 
-// takePrepared returns an empty cgroup of a grant's unit, and makes one if there is none.
+// takePrepared returns an empty cgroup for a new session inside a grant's unit. It uses a cgroup that was created in
+// advance if there is one, and otherwise creates it now.
 func (r *registry) takePrepared(stem broker.Stem, unit system.Cgroup) (emptyCgroup, error) {
 	r.mu.Lock()
 	ready := r.prepared[stem]
@@ -135,9 +139,10 @@ func (r *registry) makeCgroup(unit system.Cgroup) (emptyCgroup, error) {
 	return emptyCgroup{n, cgroup}, err
 }
 
-// finishStart saves a new session to disk, so that a restarted agent knows it. It skips a session that has already
-// ended. start is the start time of the session's process, which tells it from a later process with the same pid. It is
-// 0 if the process has exited or will not be looked up.
+// finishStart saves a new session to disk for a restarted agent, unless the session has already ended.
+//
+// The "start" argument is the start time of the session's process, which distinguishes that process from a later one
+// with the same pid. Pass 0 if the process has exited, or if nothing will look the session up by its process.
 func (r *registry) finishStart(s system.Session, start uint64) error {
 	r.mu.Lock()
 	cgroup := r.starting[s.N]
@@ -152,8 +157,8 @@ func (r *registry) finishStart(s system.Session, start uint64) error {
 
 	r.mu.Lock()
 	now, known := r.all[s.N]
-	// Save the session despite its empty cgroup in two cases: it has moved to another grant's unit, or its end has not
-	// been reported yet.
+	// An empty cgroup normally means that the session is over and need not be saved. There are two exceptions: the
+	// session has moved to another grant's unit, or its end has yet to be reported.
 	over = over && now.Stem == s.Stem && (now.Closed || now.IsPending())
 	if known {
 		now.Process.Start = start
@@ -167,7 +172,8 @@ func (r *registry) finishStart(s system.Session, start uint64) error {
 	return r.save(s.N)
 }
 
-// save writes the present state of a session to disk. It does nothing before finishStart was called.
+// save writes the current state of session n to disk. It skips a session that is still starting, because finishStart
+// saves that.
 func (r *registry) save(n uint64) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
@@ -282,7 +288,8 @@ func (r *registry) byName(name string) (system.Session, bool) {
 	return s, known && s.Name() == name
 }
 
-// skipNumbers makes sure that no new session gets the number of a cgroup that exists.
+// skipNumbers advances the session counter past the numbers in the given cgroup names, such as "s-12". So no new
+// session reuses an existing cgroup.
 func (r *registry) skipNumbers(names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

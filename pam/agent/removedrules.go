@@ -13,22 +13,23 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// removedRules remembers when each sudo rule was removed from each account. checkRulesUsed needs this, because a sudo
-// process that started earlier may still have matched the rule. Times are kernel clock ticks since boot, like the start
-// times of processes, and do not come from Clock. It holds at most maxRemovedAccounts accounts. The zero value is
-// empty.
+// removedRules remembers when each sudo rule was removed from each account. A sudo process that started before a
+// removal may already have matched the rule, so checkRulesUsed refuses that process.
+//
+// Times are kernel clock ticks since boot, so that they can be compared with process start times; they do not come from
+// Config.Clock. The table holds at most maxRemovedAccounts accounts, and its zero value is ready to use.
 type removedRules struct {
 	mu        sync.RWMutex // guards byAccount
 	byAccount map[statement.Account]map[right]uint64
-	// Removals up to this tick are unknown, for example those by an earlier agent or a timer. So every account is
-	// assumed to have lost a rule then.
+	// "before" is the time up to which the table may be incomplete. For example, a previous agent or an expiry timer
+	// may have removed rules. To be safe, every account is treated as having lost a rule at this time.
 	before uint64
 }
 
 func ticksAfterBoot() uint64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		return math.MaxUint64 // fail closed: every process counts as older than the removal
+		return math.MaxUint64 // fail closed: with this removal time, every sudo process seems to have started earlier, and is refused
 	}
 	return uint64(time.Duration(t.Nano()) / system.Tick)
 }
@@ -58,9 +59,12 @@ func (s *removedRules) addAt(g broker.Grant, tick uint64) {
 // maxRemovedAccounts limits the size of removedRules, because every SSO user can add an account to it.
 const maxRemovedAccounts = 1024
 
-// evictOldest makes room in a full table by dropping the account whose rules were removed longest ago. To stay safe,
-// all accounts are then treated as having lost a rule at that time. That refuses only sudo processes that started even
-// earlier, as with `exec sudo` in an old shell. The caller holds mu.
+// evictOldest makes room if the table is full, by dropping the account whose rules were removed longest ago. The caller
+// holds mu.
+//
+// So that the dropped removal is not overlooked, every account is then treated as having lost a rule at that time. This
+// rarely hurts, because it refuses only sudo processes that are even older. An example is `exec sudo`, which keeps the
+// start time of an old shell.
 func (s *removedRules) evictOldest() {
 	if len(s.byAccount) < maxRemovedAccounts {
 		return
@@ -83,7 +87,8 @@ func (s *removedRules) evictOldest() {
 	s.before = max(s.before, oldestAt)
 }
 
-// lastRemoval returns the last time, in ticks since boot, at which an account lost a sudo rule that it still lacks.
+// lastRemoval returns when a sudo rule was last removed from the account, in clock ticks since boot. It ignores removed
+// rules that the account's current rights (has) cover anyway.
 func (s *removedRules) lastRemoval(account statement.Account, has []right) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -96,7 +101,7 @@ func (s *removedRules) lastRemoval(account statement.Account, has []right) uint6
 	return last
 }
 
-// lastChange returns the tick in which a file was last added to a directory or removed from it.
+// lastChange returns when a file was last added to or removed from dir, in clock ticks since boot.
 func lastChange(dir string) uint64 {
 	now := ticksAfterBoot()
 	info, err := os.Stat(dir)

@@ -26,7 +26,8 @@ func (a *Agent) finishStart(w *window, s system.Session, p *system.Peer) {
 	}
 }
 
-// removeEndedSessions forgets sessions without a process, and reports the end of those that had begun.
+// removeEndedSessions removes the sessions that have no processes left. It reports the end of each, unless that was
+// already reported or the session never ran a command.
 func (a *Agent) removeEndedSessions() {
 	for _, s := range a.sessions.list() {
 		cgroup, exists := a.cgroupOf(s.Stem)

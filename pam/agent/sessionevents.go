@@ -11,8 +11,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// The agent notes when a session begins and closes, for reports and recordings. Nothing in this file starts a session,
-// moves it or changes its grants.
+// This file only tracks when sessions begin and close, for reports and recordings. It never allows a session, moves one
+// between units, or changes which grants it belongs to.
 
 // watchSession reads from the connection that started a session. A message says that the session has begun, and EOF
 // means that the last process holding the other end has exited. Nothing that it reads can start, move or prolong a
@@ -39,8 +39,9 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.S
 	a.closeSession(s.N)
 }
 
-// sessionBegan handles sudo's message that its command is starting, and marks the session as running. The session was
-// created earlier, in PAM's account phase. The message needs no answer, and replaces a second query in open_session.
+// sessionBegan marks a sudo session as running, when the PAM module says that the command is starting. The session
+// itself was already created in PAM's account phase. So in open_session the module only sends this one-way message,
+// instead of a second query.
 func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
 	account, err := statement.ParseAccount(q.User)
 	if err == nil {
@@ -120,7 +121,7 @@ func (r *registry) markDisconnected(n uint64) {
 	}
 }
 
-// connectionCount returns how many sessions are Connected.
+// connectionCount returns how many sessions are keeping a connection to the agent open.
 func (r *registry) connectionCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

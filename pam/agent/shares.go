@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/inflight"
 )
 
-// Any account can make setuid sudo connect and then suspend it, which occupies a slot. So unprivileged accounts have a
-// pool of slots separate from that of sshd and root, and one account can use only a quarter of it.
+// The agent answers only a limited number of queries at once. Any user can tie up one of those slots, by running sudo
+// and suspending it once it has connected. So unprivileged accounts share a separate pool of accountsAtOnce slots, and
+// cannot block sshd or root. A single account may use at most perAccount of them.
 const (
 	accountsAtOnce = 64
 	perAccount     = 16
@@ -17,9 +18,9 @@ const (
 
 var errCrowded = errors.New("too many sudo processes are waiting for pim-hostd")
 
-// moveToShare moves an unprivileged user's connection out of the concurrency limit that sshd and root use. It frees the
-// connection's slot there, and waits for one of the slots that this uid may use. It gives up when the PAM module would
-// time out, or when ctx ends.
+// moveToShare makes a connection count towards the concurrency limit for unprivileged users, instead of the limit for
+// sshd and root. It releases the connection's current slot, and waits for a slot that this uid may use. It gives up
+// when the PAM module would time out, or when ctx ends.
 func (c *Conn) moveToShare(ctx context.Context, uid uint32) error {
 	c.release()
 	var limit <-chan time.Time // the timer is created only when needed, because it wakes another thread

@@ -12,8 +12,11 @@ import (
 // slow tool.
 const endCheckPause = 500 * time.Millisecond
 
-// yieldingToEnds calls run with a context that is cancelled when a grant must be ended. A slow tool or name service can
-// thus have a long timeout without delaying revocations. Only the loop may call it, and run must not change any window.
+// yieldingToEnds calls the function "run", and cancels its context if any grant has to be ended meanwhile. So the
+// agent's loop can wait a long time for a slow tool or name service, without delaying revocations.
+//
+// Only the loop may call yieldingToEnds. The "run" callback must not modify any window struct, because another
+// goroutine reads those meanwhile.
 func (a *Agent) yieldingToEnds(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
@@ -35,8 +38,8 @@ func (a *Agent) yieldingToEnds(ctx context.Context, run func(context.Context) er
 	return run(ctx)
 }
 
-// isEndDue reports whether a grant must be ended now. It returns false if ending it has failed before, because that may
-// never succeed and must not keep other grants from opening.
+// isEndDue reports whether a grant must be ended now. It returns false if an attempt to end the grant has already
+// failed. Such attempts may never succeed, and must not keep interrupting the setup of other grants.
 func (a *Agent) isEndDue(stem broker.Stem) bool {
 	w := a.windows.find(stem)
 	g, _ := a.ledger.Lookup(stem)

@@ -23,12 +23,14 @@ type Sockets struct {
 // moduleWait is how long the PAM module and pim-principals wait for an answer at most: PIM_WAIT_MS in client.h.
 const moduleWait = 15 * time.Second
 
-// quietTime is how long the agent stays idle after moving a sudo run into its unit, because concurrent work slows sudo
-// down. It delays both reading from the connection and saving the session. If the agent is killed during that time, the
-// next agent ends the run.
+// quietTime is how long the agent pauses after it has allowed a sudo run, before it saves the session and reads from
+// the connection again. Doing that work at once would compete with sudo and slow it down.
+//
+// If the agent is killed during the pause, the session is never saved, so the next agent kills it.
 const quietTime = 25 * time.Millisecond
 
-// serve answers the sockets until ctx ends, and returns when the last answer is given. It closes them.
+// serve answers queries on both sockets until ctx ends. It then closes the sockets, and returns once the queries in
+// progress have been answered.
 func (a *Agent) serve(ctx context.Context, s Sockets) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -55,8 +57,8 @@ func (a *Agent) serveSocket(ctx context.Context, l *net.UnixListener, may func(w
 	return listener.Serve(ctx, a.handler(ctx, listener, may))
 }
 
-// handler returns the function that answers a connection. What remains to be done after the answer runs in goroutines
-// of its own.
+// handler returns the function that serves one connection. If a new session keeps the connection open after the answer,
+// a separate goroutine takes the connection over.
 func (a *Agent) handler(ctx context.Context, listener *Listener,
 	may func(wire.Question, *system.Peer) error) func(*Conn) {
 	return func(conn *Conn) {
@@ -76,8 +78,8 @@ func (a *Agent) handler(ctx context.Context, listener *Listener,
 		}
 		kept := conn.detach()
 		listener.sessions.Go(func() {
-			// Do not pause for a recorded sudo run. sudo waits for the recording to start, and that needs the agent to
-			// read sudo's message.
+			// Skip the pause if the sudo run is recorded. sudo waits for the recording to start, which happens only
+			// after watchSession has read sudo's next message.
 			if recorderOf(v.started) == "" {
 				select {
 				case <-ctx.Done():
@@ -90,8 +92,8 @@ func (a *Agent) handler(ctx context.Context, listener *Listener,
 				v.afterAnswer()
 			}
 			a.watchSession(ctx, kept, v.started)
-			// sudo had already exited, so afterAnswer was put off until watchSession had closed the session. It now
-			// saves the session to disk only if processes are left.
+			// If sudo had already exited, afterAnswer runs only now, after watchSession has marked the session as
+			// closed. That way it can skip saving the session to disk, unless processes are left.
 			if hasEnded {
 				v.afterAnswer()
 			}
@@ -99,9 +101,11 @@ func (a *Agent) handler(ctx context.Context, listener *Listener,
 	}
 }
 
-// answerQuestion reads one query from the connection and sends one answer. If it fails without answering, the client
-// refuses access. It also runs the verdict's afterAnswer function, unless the new session keeps this connection open;
-// then the caller must run it.
+// answerQuestion reads one query from the connection and sends one answer. Failing without an answer is safe, because
+// the client then refuses access.
+//
+// It normally runs the verdict's afterAnswer function too. But if a new session keeps this connection open, the caller
+// must run that function.
 func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 	may func(wire.Question, *system.Peer) error) (verdict, error) {
 	p, err := conn.peer(ctx)
@@ -130,8 +134,8 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 
 	if _, isClose := q.(*wire.Close); isClose {
 		a.sessionClosedBy(p)
-		// sudo is still connected only if its command left processes running. It then waits for a notice about them to
-		// show the user.
+		// Normally the PAM module disconnects without waiting for an answer. If sudo's command left processes running,
+		// the module waits for a warning about them, which it shows to the user.
 		if !conn.isAbandoned() {
 			_ = wire.WriteAnswer(conn, wire.Answer{Text: a.noticeAfterSudo(ctx, p)})
 		}
@@ -152,8 +156,8 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 	return v, err
 }
 
-// mayAskPAM refuses callers other than root and questions other than PAM's on the PAM socket. The socket's mode does
-// the same; this check does not rely on it.
+// mayAskPAM checks a query on the PAM socket. The caller must be root, and the query must be of a type that this socket
+// serves. The socket's file mode should already keep other users out, but we do not rely on that.
 func (a *Agent) mayAskPAM(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 {
 		return fmt.Errorf("uid %d connected to the PAM socket, which only root may use", p.EffectiveUID)

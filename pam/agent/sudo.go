@@ -100,9 +100,9 @@ func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Gran
 // liveSudo selects the grants under which the uid may start a sudo run now.
 func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statement.Account,
 	uid uint32) (live []ledger.Grant, refusal verdict) {
-	hangs := false // avoids waiting for a hung name service once for each other user's grant
+	hangs := false // set after a lookup times out, so that we do not wait for the name service again for every remaining grant
 	for _, g := range grants {
-		if account := g.SudoCaller(); account != name { // the caller's own account name is already known to have this uid
+		if account := g.SudoCaller(); account != name { // a different account name may still have the caller's uid, so look it up
 			if hangs {
 				continue
 			}
@@ -146,8 +146,8 @@ func (a *Agent) mayRunAs(grants []ledger.Grant, account statement.Account) bool 
 	})
 }
 
-// runAs lists accounts that the grants may run commands as. The candidates are the accounts in their sudo rules, and
-// the account on sudo's command line.
+// runAs returns a space-separated list of target accounts that the grants allow sudo to use. It considers only the
+// accounts that their sudo rules name, and "typed", the account on sudo's command line.
 func (a *Agent) runAs(grants []ledger.Grant, typed statement.Account) string {
 	accounts := []statement.Account{typed}
 	for _, g := range grants {
@@ -160,9 +160,10 @@ func (a *Agent) runAs(grants []ledger.Grant, typed statement.Account) string {
 	return text.Join(slices.DeleteFunc(slices.Compact(accounts), isRefused), " ")
 }
 
-// ownersOfRun narrows the caller's active grants to those that allow this sudo command. It returns the list unchanged
-// if none allows the command. It also does so if narrowing would drop a grant of the caller's login session, because
-// the command must not outlive that grant.
+// ownersOfRun picks, from the caller's active grants (live), those that allow this sudo command.
+//
+// In two cases it returns all of them instead. One is that no grant allows the command. The other is that the choice
+// would leave out a grant that the caller's login depends on, because the command must not outlive that grant.
 func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer) []ledger.Grant {
 	owners := grantsThatAllow(live, run.MayMatch)
 	if len(owners) == len(live) || !a.mayRunAs(owners, run.As) {
@@ -174,9 +175,9 @@ func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer
 	return owners
 }
 
-// ownerFirst sorts grants so that the first is the one under which a run is reported and recorded. It prefers a grant
-// that allows any command as the run's account, then one that gives full root, then one that may have allowed this
-// command. The run still ends when any of the grants does.
+// ownerFirst sorts the grants of a sudo run, to choose which of them is named in reports and recordings. First come
+// grants that allow any command as the run's target account, then grants of full root, and then grants with a rule that
+// may match this command. Whatever the order, the run ends as soon as any of the grants ends.
 func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
 	rank := func(g ledger.Grant) int {
 		commands := run.MayMatch(g.Sudo)
@@ -193,10 +194,11 @@ func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
 	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return rank(x) - rank(y) })
 }
 
-// grantsThatAllow chooses the grants with which a sudo run must end. PAM cannot see which sudo rule matched, so
-// mayMatch returns all the commands in a grant's rules that could have. If one grant alone covers every such command,
-// it is enough; of several such grants, the one that ends last is chosen. Otherwise the result is every grant that has
-// a possible match.
+// grantsThatAllow chooses the grants that a sudo run depends on. The run ends when any of them ends.
+//
+// PAM cannot see which sudo rule matched, so the mayMatch callback lists the commands in a grant's rules that could
+// have. If a single grant allows all the possible matches, only that grant is returned; if several do, the one that
+// ends last. Otherwise the result is every grant that has a possible match.
 func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []policy.Command) []ledger.Grant {
 	var owners []ledger.Grant
 	var all []policy.Command
@@ -224,9 +226,9 @@ func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []pol
 	return owners
 }
 
-// addGroupGrants adds to live the other grants with which a sudo run must end. These are the grants that gave the
-// caller Unix groups, because sudo may pass those groups on, and the grants of the session in which the caller runs. It
-// fails if one of that session's grants has ended.
+// addGroupGrants returns the grants of a sudo run (live), plus two further kinds of grant that the run must not
+// outlive. The first are grants that gave the caller Unix groups, because sudo may pass those groups on. The second are
+// the grants of the session from which sudo was run; if one of those has ended, it returns an error.
 func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p *system.Peer) ([]ledger.Grant, error) {
 	for _, g := range a.groupGrants(account, false) {
 		if !slices.ContainsFunc(live, func(have ledger.Grant) bool { return have.Stem == g.Stem }) {

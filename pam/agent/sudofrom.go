@@ -8,8 +8,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A grant's sudo rules work from one account: the holder's own, or the shared account that the role names in sudo_from.
-// In a shared account the uid does not identify the user, so the agent uses the unit in which the caller runs.
+// A user runs a grant's sudo rules either from their personal account, or from a shared account that the role names in
+// sudo_from. In a shared account, the uid does not say which user is calling. So the agent looks at which grant's
+// systemd unit the calling process is in.
 
 // keepCallersGrants removes other users' grants from live, when sudo runs in a shared account. It identifies the
 // calling user by the grant in whose unit the process runs. It keeps all of that user's grants, because ssh may have
@@ -40,8 +41,9 @@ func (a *Agent) grantOfProcess(p *system.Peer) (g ledger.Grant, inside bool) {
 	return a.ledger.Lookup(stem)
 }
 
-// addLoginGrant adds to live the grant under which sudo's caller logged in, or an extension of it, if it belongs to the
-// same user. The sudo run then ends when either the login's grant or the sudo grant ends.
+// addLoginGrant appends the grant that the user logged in with to the grants of a sudo run (live), so that the run also
+// ends when that grant does. It may append an extension of the login's grant instead. It appends nothing if that grant
+// belongs to a different user.
 func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.Grant {
 	if a.isAmong(login, live...) {
 		return live

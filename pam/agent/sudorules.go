@@ -15,15 +15,16 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// PAM cannot see which sudo rule allowed a command, so the agent allows the command if the account has any active
-// grant. That grant must not let a command through that only another grant's rule allows. There are two precautions.
+// PAM cannot see which sudo rule matched a command, so the agent only checks that the account has some active grant.
+// That is a risk if the account has two grants, A and B, and only A is usable. sudo could match a rule of B, and the
+// agent would allow the command because of A. This file prevents that in two situations.
 //
-// First, a grant may be unusable for a while, for example because the host has been offline for longer than its role
-// allows. If the same account has another grant that is usable, the agent hides the unusable grant's rules by removing
-// its sudoers file. If not, the rules stay, so that sudo asks PAM and the agent can explain the refusal.
+// First, B may be unusable for a while, for example because the host has been offline for longer than B's role allows.
+// The agent then hides B's rules by removing its sudoers file. If the account has no usable grant at all, the rules
+// stay, so that sudo asks PAM and the agent can explain the refusal.
 //
-// Second, sudo matches a rule before it asks PAM, and the user can suspend sudo in between until that rule's grant has
-// ended. So the agent refuses a sudo process if the account has lost a rule since the process started.
+// Second, sudo matches a rule before it asks PAM, and the user can suspend sudo between these steps until B has ended.
+// So the agent refuses a sudo process if the account has lost a rule since the process started.
 
 // accountsWithSudo returns the accounts that may run sudo now under an open grant.
 func (a *Agent) accountsWithSudo() map[statement.Account]bool {
@@ -39,8 +40,9 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 	return found
 }
 
-// openRules writes a grant's sudo rules. If the grant cannot use sudo now or writing fails, it removes them, and
-// updateRules restores them later. A broken sudo, as in the middle of an upgrade, therefore does not prevent logins.
+// openRules writes a grant's sudoers file. If the grant cannot use sudo now, or the write fails, it removes the file
+// and returns hidden = true instead of an error. updateRules writes the file later. So a broken sudo, as in the middle
+// of an upgrade, does not keep the grant from allowing logins.
 func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant, sudo sudoers.Tools) (hidden bool, err error) {
 	if len(sudoers.RulesOf(g)) == 0 {
 		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
@@ -109,7 +111,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 	}
 }
 
-// retryRules sets when the agent writes a grant's rules again after an error.
+// retryRules records a failure to update a grant's sudo rules, and schedules the next attempt.
 func (a *Agent) retryRules(w *window, g broker.Grant, err error) {
 	a.progress.unwritten.Store(&grantFailure{g.Stem, err})
 	w.failedOpens++
@@ -117,8 +119,9 @@ func (a *Agent) retryRules(w *window, g broker.Grant, err error) {
 	a.log.Error("cannot update a grant's sudo rules; trying again", "grant", g.ID, "error", err)
 }
 
-// checkRulesUsed refuses a sudo run that may rely on a rule outside the caller's active grants. Such a rule may belong
-// to another open grant of the same account, or may have been removed after sudo started.
+// checkRulesUsed refuses a sudo run if sudo may have matched a rule that the caller's active grants (live) do not give.
+// That can happen in two ways: sudoers has another grant's rules for the same account, or a rule was removed after this
+// sudo process started.
 func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) error {
 	var has []right
 	for _, g := range live {

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// terminateBeforeEnd terminates the sessions of a grant whose window is about to end, before the timers kill them. It
-// returns how long until the next step.
+// terminateBeforeEnd ends a grant's sessions gracefully just before the grant expires, because systemd's timers would
+// kill them without warning. It returns how long to wait before calling it again.
 func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 	if !w.onMachine || w.sessionsEnd.Wall == 0 {
 		return longPause
@@ -31,7 +31,7 @@ func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 // terminateNow terminates the sessions of a grant that was ended early, and prevents new ones. It returns the time
 // until the next step, or 0 when the remaining processes must be killed.
 func (a *Agent) terminateNow(w *window, why string) time.Duration {
-	_ = a.stopStarts(w) // rules that cannot be removed must not delay the kill; endGrant tries again and reports it
+	_ = a.stopStarts(w) // failing to remove the sudo rules must not delay the kill; endGrant retries that and reports the error
 	if w.termination.KillAt == 0 {
 		w.termination = expiry.Termination{KillAt: a.clock.Boot() + min(expiry.Grace, max(0, a.clock.Remaining(w.sessionsEnd)))}
 	}

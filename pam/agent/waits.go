@@ -22,16 +22,19 @@ type waits struct {
 	broker  time.Duration // how long to wait for a broker before refusing
 }
 
-// waitsKey is the context key for a function that returns a query's time limits. A context deadline is not used,
-// because it would start a timer and wake a second thread for every query, and hardly any query has to wait.
+// waitsKey is a context key. Its value is a function that returns how long the answer to the current query may be
+// delayed.
+//
+// A context deadline would be simpler, but it would start a timer and wake a second thread for every query, although
+// hardly any query has to wait.
 type waitsKey struct{}
 
-// maxOpeningWait limits how long an answer is delayed for pim-principals, which retries by itself, and for the PAM
-// module in observe mode, which gives up after 0.8 s.
+// maxOpeningWait is the longest wait for a grant when the client needs a quick answer. There are two such clients:
+// pim-principals, which can ask again, and the PAM module in observe mode, which gives up after 0.8 s.
 const maxOpeningWait = 500 * time.Millisecond
 
-// waitsFor returns how long the answer to a query may be delayed. The limits are longer for the PAM module on an
-// enforcing host, because it does not retry, and waits up to moduleWait.
+// waitsFor returns how long the answer to a query may be delayed. The PAM module on an enforcing host gets the longest
+// limits. It asks only once, but is prepared to wait as long as moduleWait.
 func (a *Agent) waitsFor(q wire.Question) waits {
 	if _, asksAgain := q.(*wire.Principals); asksAgain || !a.IsEnforcing() {
 		return waits{maxOpeningWait, maxOpeningWait}
@@ -46,8 +49,9 @@ func waitsOf(ctx context.Context) waits {
 	return waits{maxOpeningWait, maxOpeningWait}
 }
 
-// catchUp tries to reach a broker before a refusal, in case this host has not received a new grant yet. It reports
-// whether an update has just arrived, so that the question is worth deciding again.
+// catchUp is called before refusing a query. It tries to reach a broker, in case the user has a new grant that this
+// host has not received yet. It returns true if an update has just arrived, in which case the caller should evaluate
+// the query again.
 func (a *Agent) catchUp(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).broker)
 	defer cancel()
@@ -62,7 +66,8 @@ func (a *Agent) awaitOpening(ctx context.Context) {
 	a.awaitRound(ctx)
 }
 
-// rounds counts the loop's whole rounds; interrupted ones do not count.
+// rounds counts how often the agent's loop has gone through all grants, so that other goroutines can wait for the next
+// pass. A pass that was cut short is not counted.
 type rounds struct {
 	mu    sync.Mutex // guards count
 	count uint64
@@ -97,12 +102,12 @@ func (a *Agent) awaitRound(ctx context.Context) {
 var errHeardTooLate = errors.New("this host has only just received your grant: run the command again")
 
 // heardTooLate is called when sudo has been refused. It fetches updates from a broker, and reports whether the user has
-// a usable grant after all. If so, the user is told to run the command again; this run stays refused, because sudo has
-// already read its rules. In observe mode it does nothing, so as not to delay sudo.
+// a usable grant after all. If so, the user is told to run the command again. The current run stays refused, because
+// sudo has already read its rules. In observe mode heardTooLate does nothing, so as not to delay sudo.
 //
-// This helps only if some sudo rule matched, because sudo does not ask PAM otherwise. An example is the rule of a grant
-// that is unusable because the host has been offline. A user without any rule has to wait until the host reconnects by
-// itself.
+// sudo normally asks PAM only after a rule has matched, so this helps only users who already have a rule. For example,
+// their grant may be set up, but unusable because the host has been offline. Other users have to wait until the host
+// reconnects by itself.
 func (a *Agent) heardTooLate(ctx context.Context, uid uint32, name statement.Account) bool {
 	if !a.IsEnforcing() || !a.catchUp(ctx) {
 		return false
@@ -114,31 +119,34 @@ func (a *Agent) heardTooLate(ctx context.Context, uid uint32, name statement.Acc
 	return err == nil || errors.Is(err, errNotOpen)
 }
 
-// shouldAskAgain reports whether a refused certificate may belong to a grant that is about to open on this host.
+// shouldAskAgain reports whether pim-principals should retry a certificate that was just refused, because its grant may
+// be about to arrive or to be set up on this host.
 func (a *Agent) shouldAskAgain(q *wire.Principals, grant broker.Stem, why error, isCatchingUp bool) bool {
 	isClosed := errors.Is(why, errNotOpen)
 	mayBeUnderWay := errors.Is(why, ledger.ErrUnknownGrant) && a.isYounger(q, dossierDelay)
 	return mayBeUnderWay || ((isCatchingUp || isClosed) && a.isYounger(q, newGrant)) || (isClosed && a.isOpening(grant))
 }
 
-// newGrant is how long after its start a grant may still be opening on this host. A script logs in at once, and a busy
-// host may need a few seconds to fetch an identity provider's keys and start the unit.
+// newGrant is how long a login may have to wait for a grant that has just started. A script logs in as soon as it has
+// the grant, while a busy host may need a few seconds to fetch an identity provider's keys and start the systemd unit.
 const newGrant statement.Seconds = 10
 
-// dossierDelay is how long after a grant's start its proof may still be on the way to this host. For that long, a login
-// with an unknown grant's certificate is retried instead of refused. It is short because ssh may also offer a
-// certificate that is meant for another host, which then delays the login by up to twice this time.
+// dossierDelay is how long a new grant may take to reach this host. If a certificate names an unknown grant and is
+// younger than this, it is retried instead of refused.
+//
+// The time is short because ssh may also offer a new certificate that is meant for another host. That grant never
+// arrives, and the retries delay the login by up to twice this time.
 const dossierDelay statement.Seconds = 3
 
-// isYounger reports whether the certificate's window began less than age ago.
+// isYounger reports whether the certificate in q became valid within the last "age" seconds.
 func (a *Agent) isYounger(q *wire.Principals, age statement.Seconds) bool {
 	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
 	now := a.clock.Now()
 	return err == nil && cert.ValidAfter <= uint64(now) && now < statement.Time(cert.ValidAfter).Add(age)
 }
 
-// isOpening reports whether the loop has only just begun to open a grant. The grant itself may be old, after a restart
-// or when an identity provider's keys arrive late.
+// isOpening reports whether the agent began to set up a grant within the last few seconds, and has not finished. That
+// can happen long after the grant's start, for example after a restart or when an identity provider's keys arrive late.
 func (a *Agent) isOpening(stem broker.Stem) bool {
 	w := a.windows.find(stem)
 	if w == nil {
@@ -148,7 +156,8 @@ func (a *Agent) isOpening(stem broker.Stem) bool {
 	return since != 0 && a.clock.Boot()-since < newGrant.Std()
 }
 
-// noteDue records when a closed window first became due to open.
+// noteDue records the time at which a grant began waiting to be set up. It does nothing if the grant is already set up
+// or waiting.
 func (w *window) noteDue(now time.Duration) {
 	if w.open == nil {
 		w.dueAt.CompareAndSwap(0, int64(now))

@@ -10,17 +10,18 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// warningTimes are how long before their end sessions are warned.
+// warningTimes lists when sessions get an expiry warning, as the time that they have left.
 var warningTimes = []time.Duration{10 * time.Minute, 5 * time.Minute, time.Minute}
 
 // warning tracks the expiry warnings for one end time. When that time changes, the warnings start again.
 type warning struct {
 	end  statement.Time // when the sessions end
-	left time.Duration  // the time left at the last warning, or when this end was first seen
+	left time.Duration  // the time left at the last warning; before the first, the time left when the "end" field was set
 }
 
-// due returns the entry of warningTimes that was reached since the last call, or 0 if none was. If several were
-// reached, it returns the shortest. A grant gets only the warnings that are shorter than its duration.
+// due returns the warning to give now, such as 5 minutes, or 0 if none is due. If the time left has passed several
+// warningTimes since the last call, it returns the shortest. It skips warnings that would be due from the start: an
+// 8-minute grant gets no 10-minute warning.
 func (w *warning) due(end statement.Time, left time.Duration) (due time.Duration) {
 	if w.end != end {
 		*w = warning{end, left}

@@ -32,9 +32,9 @@ type window struct {
 	// nil, no process can enter the unit and escape the kill. The loop reads both fields without the lock.
 	gate   sync.RWMutex
 	open   *openWindow // set while the grant is set up and sessions may start; otherwise nil
-	joined bool        // the userdb files of the grant's groups may exist
+	joined bool        // the account may be in the grant's Unix groups, through files in /run/userdb
 
-	dueAt atomic.Int64 // boottime since which the grant has waited to be opened, or 0; only the agent's loop writes it
+	dueAt atomic.Int64 // the boottime at which the grant began waiting to be set up, or 0; only the agent's loop writes it
 
 	// Only the agent's loop uses the remaining fields.
 	onMachine   bool              // the grant may have units in systemd or files in /run
@@ -43,9 +43,10 @@ type window struct {
 	extension   broker.GrantID    // the extension that set sessionsEnd, if any
 	timersFor   statement.Time    // the end time that this agent has verified in the systemd timers; 0 if not verified
 	membership  groups.Membership // the group memberships, which the timers remove
-	withheld    bool              // a finding blocks the grant, so everything but its window file was removed
-	// awaitsBase holds back the report that this extension has ended, until the sessions of the grants that it extended
-	// are gone too; see endContinuedSessions.
+	// A finding has suspended the grant, so its setup was removed, except for the file that holds its deadline.
+	withheld bool
+	// awaitsBase is set if this grant is an extension that has ended, but sessions of the earlier grants are still
+	// running. Its end is not reported until they are gone; see endContinuedSessions.
 	awaitsBase    bool
 	endUnreported bool          // the grant ended before the agent restarted, and was not fully cleaned up
 	rulesToRemove *broker.Grant // set while the grant's sudoers file could not be removed
@@ -57,12 +58,14 @@ type window struct {
 	// The remaining fields are times on the boottime clock.
 	nextOpenAt, nextEndAt, nextJoinAt time.Duration // the earliest retry after a failure
 	nextLookupAt                      time.Duration // when to repeat a lookup of the groups that timed out, or 0
-	// Until lateLoginsUntil, the agent looks for logins that raced with adding the groups; see KillOutsideUnits.
+	// Until this time, the agent looks for logins that started just as the groups were being added. Those may have the
+	// groups without being in the grant's unit; see groups.Memberships.KillOutsideUnits.
 	lateLoginsUntil time.Duration
-	claimSeenAt     time.Duration // when the loop first waited for the holder's account to be checked
+	claimSeenAt     time.Duration // when the loop began waiting for the check of the user's account name
 }
 
-// openWindow is what exists on this machine for a grant. It is replaced, and never changed.
+// openWindow describes how an open grant is currently set up on this host. It is immutable: to change it, pass a new
+// value to setOpen.
 type openWindow struct {
 	cgroup           system.Cgroup
 	end, sessionsEnd clock.Deadline
@@ -87,7 +90,8 @@ func (w *window) setJoined(joined bool) {
 	w.joined = joined
 }
 
-// windows holds the state on this host (the window) of each grant that the ledger knows. The zero value is empty.
+// windows maps each grant in the ledger to its window struct, which tracks the grant's setup on this host. The zero
+// value is ready to use.
 type windows struct {
 	// mu guards the map, and is held only for single accesses. Only the agent's loop writes the map, so the loop may
 	// read it without mu.
@@ -128,8 +132,11 @@ func (ws *windows) of(stem broker.Stem) *window {
 	return ws.all[stem]
 }
 
-// match returns a window for each of the sorted stems, in the same order, and drops all other windows. That is safe,
-// because the ledger never drops a grant that is still set up on this host.
+// match returns the window struct of each given grant, in the same order, creating it if needed. stems must list all
+// grants in the ledger, sorted.
+//
+// The windows of other grants are discarded. That is safe, because the ledger never drops a grant that is still set up
+// on this host.
 func (ws *windows) match(stems []broker.Stem) []*window {
 	matched := make([]*window, len(stems))
 	for i, stem := range stems {

@@ -38,7 +38,7 @@ func (m Moment) Now() statement.Time { return statement.TimeOf(m.Wall) }
 // broker.MaxAhead in the future.
 const MaxBehind statement.Seconds = broker.MaxAhead
 
-// Deadline is the end of one window on both clocks.
+// Deadline is an expiry time, expressed on both the wall clock and the boottime clock.
 type Deadline struct {
 	Wall statement.Time
 	Boot time.Duration

@@ -22,8 +22,8 @@ type Throttle struct {
 // NewThrottle makes a Throttle that has seen no key.
 func NewThrottle(c Clock) *Throttle { return &Throttle{boot: c.Boot, last: map[string]time.Duration{}} }
 
-// Recently reports whether the key was let through less than pause ago. If not, it starts a new pause for the key and
-// returns false.
+// Recently reports whether the event named by key should be suppressed as a repeat. It returns false the first time,
+// and then true until the duration "pause" has passed, when the cycle starts again.
 func (t *Throttle) Recently(key string, pause time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -45,7 +45,8 @@ func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
-	if _, inPool := p.Chain.Current().PoolOf(string(p.Host.Name)); inPool { // a pool host updates its address by renewing its token
+	// Skip hosts in a pool, whose listed address is updated automatically when they renew their enrolment token.
+	if _, inPool := p.Chain.Current().PoolOf(string(p.Host.Name)); inPool {
 		return nil
 	}
 

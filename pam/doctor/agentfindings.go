@@ -30,14 +30,16 @@ func withAgentFindings(p HostState, found []Finding) []Finding {
 		found = slices.DeleteFunc(found, isUnheard)
 	}
 
-	// Omit the stale-contact finding if another finding about the connection explains it.
+	// The ContactStale finding says only that the host has not heard from a broker lately. Omit it if another finding
+	// says why.
 	explained := slices.ContainsFunc(slices.Concat(found, own), explains)
 	for _, f := range own {
 		if slices.Contains(checkedByDoctor, f.ID) || (f.ID == finding.ContactStale && explained) {
 			continue
 		}
-		// Mark the finding as Connection, which the health monitor drops from doctor's results. The agent already
-		// reports this finding itself, and doctor's copy would linger after the problem is gone.
+		// The health monitor gets this finding directly from the agent. It must not keep doctor's copy too, which would
+		// linger after the problem is gone. So set the kind to Connection, because the monitor discards doctor's
+		// findings of that kind.
 		f.Kind = finding.Connection
 		found = append(found, f)
 	}

@@ -22,8 +22,8 @@ type refusal struct {
 // seeFIPS is the suggested fix for an sshd that does not accept Ed25519.
 const seeFIPS = "allow that algorithm in sshd's configuration; if FIPS mode forbids it, see FIPS in the manual"
 
-// accepts reports whether sshd's algorithm list under keyword allows a key. RSA's algorithms are named differently from
-// its key type.
+// accepts reports whether an sshd setting that lists algorithms, such as CASignatureAlgorithms, allows the key. RSA is
+// a special case: the key type is "ssh-rsa", but the algorithms are named rsa-sha2-256 and rsa-sha2-512.
 func accepts(have sshd.Settings, keyword string, key statement.Key) bool {
 	return slices.ContainsFunc(strings.Split(have.Get(keyword), ","), func(algorithm string) bool {
 		return algorithm == key.Type() || (key.Type() == "ssh-rsa" && (algorithm == "rsa-sha2-256" || algorithm == "rsa-sha2-512"))
@@ -67,9 +67,11 @@ func inFIPSMode() bool {
 	return strings.TrimSpace(string(mode)) == "1"
 }
 
-// checkCustodianAlgorithms checks that sshd accepts the key type of every custodian. In FIPS mode sshd may reject
-// Ed25519 even though our Match block lists it in PubkeyAcceptedAlgorithms. To detect that, it also looks at
-// CASignatureAlgorithms, which our block leaves at the system's value.
+// checkCustodianAlgorithms checks that sshd accepts the type of every custodian's break-glass key.
+//
+// In FIPS mode, sshd may reject Ed25519 even though our own configuration lists it in PubkeyAcceptedAlgorithms. So the
+// check also looks at CASignatureAlgorithms. We do not override that setting, so it shows whether the system allows
+// Ed25519.
 func (p checker) checkCustodianAlgorithms(have sshd.Settings, fips bool) error {
 	var refused []string
 	for _, name := range slices.Sorted(maps.Keys(p.Breakglass.Custodians)) {

@@ -24,7 +24,7 @@ type ChangeDetector struct {
 	Platform configfiles.Platform
 
 	watch     filewatch.Watch
-	files     string // the files' part of the fingerprint, cached
+	files     string // the state of the watched files, cached until the kernel reports a change
 	listeners sshd.Listeners
 }
 

@@ -22,8 +22,8 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 		checkSpecialFiles, checkOwnAddresses} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
-	// On an enforcing host, CheckEnforcement runs checkRecording instead, because its results are the ones by which the
-	// agent refuses sessions.
+	// Run checkRecording here only in observe mode. On an enforcing host it is part of CheckEnforcement, because the
+	// agent uses only that function's findings to refuse sessions.
 	if !enforce.Enforcing() {
 		r.Findings = append(r.Findings, finished(checkRecording(ctx, p))...)
 	}

@@ -42,8 +42,10 @@ func atBoot(ctx context.Context, unit string) string {
 // unmaskCommands maps each masked state that atBoot returns to the command that undoes it.
 var unmaskCommands = map[string]string{"masked": "systemctl unmask ", "masked-runtime": "systemctl unmask --runtime "}
 
-// checkConnections checks the agent, its uplink and the brokers. It omits the finding that the uplink is down if the
-// agent has already reported that. It also omits it if the agent is down, because the agent's unit starts the uplink's
+// checkConnections checks that the agent, pim-uplink and the brokers can be reached.
+//
+// It drops its own finding that pim-uplink is down in two cases. One is that the agent has already reported that. The
+// other is that the agent itself is down, which explains it, because the agent's systemd unit starts pim-uplink's
 // socket.
 func checkConnections(ctx context.Context, p HostState) []Finding {
 	found := checkAgent(ctx, p)

@@ -32,8 +32,9 @@ func checkConsole(ctx context.Context, p HostState) []Finding {
 	return CheckConsole(ctx, p.host().Plan, p.Now())
 }
 
-// consoleRefusal says why root cannot log in by a password; "" if it can, or if shadow cannot be read. An expired
-// password still opens the console, where login asks for a new one.
+// consoleRefusal returns why root cannot log in at the console with a password, and a fix. It returns "" if root can,
+// or if the shadow entry could not be read. An expired password is not a problem, because login(1) accepts it and asks
+// for a new one.
 func (l login) consoleRefusal(today int) (why, next string) {
 	fields := strings.Split(l.shadow, ":")
 	expires := l.days(expiresField)

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// verifyCustodianLogin asks each sshd that reads our drop-in for its settings for custodians. One sshd that lets them
-// in from everywhere is enough.
+// verifyCustodianLogin checks that sshd would allow a break-glass login. servers lists the sshds that read our
+// configuration file. The check passes if at least one of them admits custodians from every address.
 func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server) []Finding {
 	if p.Breakglass == nil {
 		return nil
@@ -93,11 +93,13 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 		"add User *,!"+account+" to that Match block; to see the settings: "+s.SettingsCommand(account, firstFrom))}
 }
 
-// listKeywords are cumulative: sshd uses the values of every Match block that matches. Settings.Refusal checks them.
+// listKeywords are the sshd settings whose values add up across all matching Match blocks. So they cannot simply be
+// compared with our value; sshd.Settings.Refusal evaluates them instead.
 var listKeywords = []string{"AllowUsers", "DenyUsers", "AllowGroups", "DenyGroups"}
 
-// checkCustodianKeywords compares sshd's settings for custodians with ours. It skips listKeywords, and checks the
-// algorithms separately, because sshd omits those that it does not support.
+// checkCustodianKeywords checks that sshd's effective settings for the break-glass account equal those that we
+// configured. It skips the settings in listKeywords. The list of key algorithms gets a separate check, because sshd
+// drops from it any algorithm that it does not support.
 func (p checker) checkCustodianKeywords(have sshd.Settings) error {
 	for _, want := range append(p.CustodianSettings(), configfiles.Setting{Keyword: "UsePAM", Value: "yes"}) {
 		got := have.Get(want.Keyword)

@@ -158,8 +158,9 @@ var failsWithout = map[string]finding.Parts{
 	"pam_pim.so":     finding.EveryPart,
 }
 
-// finished prepares findings for output. It puts each text on one line, because it may quote another program, and marks
-// the kinds of access that will fail even though the agent allows them.
+// finished prepares findings for output. It removes line breaks from their texts, which may quote another program's
+// output. It also sets the Fails field, which says whether the problem breaks logins, sudo or groups even for a valid
+// grant.
 func finished(found []Finding) []Finding {
 	for i := range found {
 		f := &found[i]
@@ -180,8 +181,8 @@ func finished(found []Finding) []Finding {
 		case finding.FileMissing:
 			f.Fails = failsWithout[path.Base(f.Where)]
 		case finding.MachineCopied:
-			// The agent already reports that this machine is a clone. Mark the finding as Connection, so that the
-			// health monitor drops doctor's copy.
+			// The agent already tells the health monitor that this machine is a clone. To avoid a duplicate, set the
+			// kind to Connection, because the monitor discards doctor's findings of that kind.
 			f.Kind = finding.Connection
 		}
 	}

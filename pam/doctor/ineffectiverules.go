@@ -16,7 +16,8 @@ func IneffectiveRules(ctx context.Context, sudo configfiles.Sudo) []string {
 	if !enforce.Enforcing() {
 		return nil
 	}
-	tools, _ := enforce.SudoTools(sudo).Probe(ctx) // if the probe fails, allSudoers tries cvtsudoers
+	// If sudo's features cannot be detected, allSudoers just assumes that the cvtsudoers tool exists.
+	tools, _ := enforce.SudoTools(sudo).Probe(ctx)
 	all, err := allSudoers(ctx, tools)
 	if err != nil {
 		return nil

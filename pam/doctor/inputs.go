@@ -51,8 +51,9 @@ func HashInputs(ctx context.Context, p HostState) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// cheapFindings runs the enforcement checks whose results HashInputs can hash directly, because they start no program.
-// Checks that read only /etc are not needed here, because addEtc detects any change there.
+// cheapFindings runs the enforcement checks that start no program. They are so cheap that HashInputs hashes their
+// results instead of their inputs. Checks that read only /etc need not be included, because addEtc already hashes the
+// state of every file there.
 func (p checker) cheapFindings(ctx context.Context) []Finding {
 	_, refused := p.WithoutRefusedExemptions()
 	return slices.Concat(refused, p.verifyPAM(), p.Verify(), verifyRuleFiles(configfiles.GrantRulesDir, openWindows),
@@ -89,7 +90,8 @@ func addTargetState(sum hash.Hash, path string) {
 	}
 }
 
-// addSSHDInputs adds each server's options, its configuration with all includes, and the files that they name.
+// addSSHDInputs adds to the hash each sshd's command line, its configuration with all includes, and the state of every
+// file that these mention. It reports whether any Match block depends on the user.
 func addSSHDInputs(sum hash.Hash, servers []sshd.Server) (matchesByUser bool, err error) {
 	for _, s := range servers {
 		config, err := sshd.ReadConfig(s.ConfigFile())
@@ -112,7 +114,8 @@ func addSSHDInputs(sum hash.Hash, servers []sshd.Server) (matchesByUser bool, er
 	return matchesByUser, nil
 }
 
-// addSudoers adds sudoers with all its includes. A line that our parser skips could mean anything to sudo, so it is an error.
+// addSudoers adds sudoers and all its includes to the hash. It returns an error if our parser had to skip a line,
+// because we cannot know what that line means to sudo.
 func addSudoers(sum hash.Hash) error {
 	hostname, _ := os.Hostname() // needed only to expand %h in sudoers includes
 	read, err := sudoersfile.Read("/", hostname, configfiles.SudoersFile)
@@ -128,7 +131,8 @@ func addAccounts(ctx context.Context, sum hash.Hash, all []statement.Account) er
 		out, err := system.Run(ctx, nil, command[0], slices.Concat(command[1:], []string{"--"}, names)...)
 		// These tools fail if one account is missing, but still print the others. Root always exists.
 		if exit, ran := errors.AsType[*exec.ExitError](err); err != nil && (!ran || !exit.Exited() || len(out) == 0) {
-			// Unwrap err, because its text contains password hashes.
+			// Return only the underlying error. The text of err quotes the command's output, which may contain password
+			// hashes.
 			return fmt.Errorf("cannot run %s: %w", strings.Join(command, " "), errors.Unwrap(err))
 		}
 		fmt.Fprintf(sum, "%q\n", out)

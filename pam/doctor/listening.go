@@ -38,7 +38,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	own := OwnAddresses()
 	listed := p.Chain.Current().AddressesOf(p.Host.Name, p.Addresses)
 	switch {
-	case err != nil: // another finding says that /proc cannot be read
+	case err != nil: // /proc cannot be read, which another check reports
 		return nil
 	case len(at) == 0:
 		return []Finding{finding.New(finding.SSHDNotListening, "sshd", "sshd is not listening on this host, so "+
@@ -53,15 +53,16 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		fmt.Sprintf("this host is listed with the address %s (port 22 by default), but sshd listens on %v", known, at),
 		"configure sshd to listen on that address too, or ask a steward: pim-ssh host address "+string(p.Host.Name)+" HOST:PORT")
 	if p.host().Accepts(f) {
-		// host.yaml accepts the mismatch, as it would if a gateway forwards the port. Other accepted findings are still
-		// shown to operators, but this one gives no privileges, so drop it.
+		// host.yaml says that the mismatch is intended, for example because a gateway forwards the port. Accepted
+		// findings are normally still shown to operators. This one gives nobody privileges, so drop it entirely.
 		return nil
 	}
 	return []Finding{f}
 }
 
-// reaches reports whether one of the host's listed addresses leads to a listening socket. A host name, or an IP address
-// that is not this machine's own, may lead to any of the machine's networks.
+// reaches reports whether a connection to address could arrive at one of the listening sockets. own lists this
+// machine's IP addresses. If address is a host name or some other IP address, we cannot tell which interface it leads
+// to, so any non-loopback socket with the right port counts.
 func reaches(address string, listening []netip.AddrPort, own []netip.Addr) bool {
 	host, port := hostaddr.Split(address)
 	ip, _ := netip.ParseAddr(host) // a host name parses as the zero address

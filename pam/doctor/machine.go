@@ -125,7 +125,7 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 	return found
 }
 
-// checkDiskSpace checks the space and the number of files that the state directory and the window files need.
+// checkDiskSpace checks that the agent's state directory and /run have enough free space and inodes.
 func checkDiskSpace(_ context.Context, p HostState) []Finding {
 	const leastBytes, leastFiles = 64 << 20, 1000
 	var found []Finding

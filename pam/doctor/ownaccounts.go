@@ -29,7 +29,7 @@ const maxOwnAccounts = 64
 // ownHolders describes the users who can get a grant to log in to their own account on this host.
 type ownHolders struct {
 	listed      []statement.Account
-	inDirectory bool     // SSO users are eligible too, and their accounts and groups are unknown
+	inDirectory bool     // SSO users who are not in the policy are eligible too; we do not know their account names or groups
 	areMade     bool     // a role creates the accounts
 	groups      []string // the Unix groups that the roles give
 }
@@ -74,7 +74,8 @@ func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHo
 	ask := func(account string, groups []string) refusal {
 		return p.refusalByAll(ctx, servers, account, slices.Concat(groups, h.groups))
 	}
-	// The queries stop once sshd admits an account, so only the last result matters.
+	// The loops below stop querying sshd as soon as it admits an account. So if the last result is a refusal, all
+	// results are.
 	refusesAll := func(all []refusal) bool { return len(all) > 0 && all[len(all)-1].why != "" }
 
 	var toMake []string

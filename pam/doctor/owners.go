@@ -28,7 +28,7 @@ func requiredFiles(platform configfiles.Platform) []string {
 		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", agentDirPath,
 		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket",
 		platform.LibExecDir + "/pim-keyfetch", unitDir + "/pim-keyfetch@.service", unitDir + "/pim-keyfetch.socket"}
-	if pam.Tool == configfiles.Authselect { // with authselect, enforce creates the PAM profile
+	if pam.Tool == configfiles.Authselect { // with authselect, the PAM profile is not a packaged file; pim-hostd enforce generates it
 		return files
 	}
 	return append(files, pam.ProfileDir+"/"+pam.ObserveProfile, pam.ProfileDir+"/"+pam.EnforceProfile)
@@ -85,7 +85,8 @@ func verifySecrets() []Finding {
 		"chmod 700 "+agentDirPath)}
 }
 
-// verifyPath checks a file, the target of a link, and all directories above both, each once.
+// verifyPath checks that only root can write to path and to every directory above it. For a symlink, it checks the
+// target in the same way. It skips the paths in seen, and adds those that it checks.
 func verifyPath(path string, seen map[string]bool) []Finding {
 	if seen[path] {
 		return nil
@@ -98,8 +99,9 @@ func verifyPath(path string, seen map[string]bool) []Finding {
 
 	var found []Finding
 	own := verifyOwner(path, info)
-	// Check the resolved path too, but only for a symlink or a path with a finding. Other paths need no resolving: if a
-	// parent directory is a symlink, the recursion below resolves it when it gets there.
+	// Resolve symlinks and check the real path too, if this path is a symlink or has a finding. There is no need to do
+	// that for other paths. If one of their parent directories is a symlink, the recursive call below reaches that
+	// directory and resolves it.
 	if info.Mode()&fs.ModeSymlink != 0 || len(own) > 0 {
 		if real, err := filepath.EvalSymlinks(path); err == nil && real != path {
 			found = verifyPath(real, seen)

@@ -113,8 +113,9 @@ func (r pamRule) accessFiles() []string {
 	return append([]string{"/etc/security/access.conf"}, more...)
 }
 
-// pamOrigins returns the remote hosts to test: an arbitrary address, and a host for each origin that the rules name.
-// known is false if a rule depends on the remote host in a way that doctor cannot test.
+// pamOrigins returns the client addresses from which doctor should simulate a login. They are one arbitrary address,
+// plus an example for each origin in the files of pam_access. The result "known" is false if the PAM stack depends on
+// the client's address in a way that doctor cannot test.
 func pamOrigins(stack []pamRule) (origins []string, known bool) {
 	origins = []string{"203.0.113.7"}
 	for _, rule := range stack {
@@ -140,7 +141,8 @@ func pamOrigins(stack []pamRule) (origins []string, known bool) {
 var localOrigin = regexp.MustCompile(
 	`(?i)^(all|except|local|localhost|127\..*|::1|:[0-9.]+|(/dev/)?(console|tty.*|pts/.*|vc/.*)|crond?|atd|systemd-user)$`)
 
-// accessOrigins returns a remote host for each origin in the text of an access.conf, and whether one is a netgroup.
+// accessOrigins parses an access.conf file, whose third column says where a login comes from. For each remote entry in
+// that column, it returns an example of a matching host. It also reports whether any entry is a netgroup.
 func accessOrigins(text string) (origins []string, netgroup bool) {
 	for line := range strings.Lines(text) {
 		fields := strings.SplitN(line, ":", 3)

@@ -62,7 +62,8 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 		if line.text == phase+" required pam_pim.so" {
 			return nil
 		}
-		if beginsWith(lines[i:], pam.SessionStart) { // these lines jump only over pam_deny
+		// The distribution's standard first lines are harmless: their jump skips only pam_deny, not our module.
+		if beginsWith(lines[i:], pam.SessionStart) {
 			i += len(pam.SessionStart) - 1
 			continue
 		}
@@ -92,9 +93,9 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 // root too.
 const rootShortcut = "account sufficient pam_succeed_if.so uid = 0 use_uid quiet"
 
-// isAsStrict reports whether a line is the pam_deny line in /etc/pam.d/other, which applies to services without a PAM
-// file. Such a service refuses everybody, so it does not need our module. The result is always false for sshd and sudo,
-// which have to work for users with grants.
+// isAsStrict reports whether a PAM line makes our module unnecessary, by refusing everybody. That is so only for the
+// pam_deny line in /etc/pam.d/other, the fallback for services that have no PAM file. It always returns false for sshd
+// and sudo, which must work for users with grants.
 func isAsStrict(service, phase string, line pamLine) bool {
 	return line == pamLine{otherService, phase + " required pam_deny.so"} &&
 		!slices.Contains([]string{"sshd", "sudo", "sudo-i"}, service)
@@ -161,9 +162,10 @@ func pamFile(pam configfiles.PAM, service string) (file string, lines []string, 
 	return file, nil, err
 }
 
-// verifyPAM checks that our PAM lines are present and in the right order. They must be present because an empty account
-// stack allows everybody. Our session lines must come before pam_systemd, which would otherwise move the session to
-// another cgroup before we could prevent it.
+// verifyPAM checks that our PAM lines are present and in the right order.
+//
+// A missing line does not fail safe, because even an empty account stack allows everybody. The order matters in the
+// session phase: if pam_systemd ran before our lines, we could not stop it from moving the session to another cgroup.
 func (p checker) verifyPAM() []Finding {
 	pam := p.Platform.PAM
 	var found []Finding
@@ -187,7 +189,8 @@ func (p checker) verifyPAM() []Finding {
 			return slices.Contains(lines, "session required pam_pim.so")
 		}},
 		{pam.NoninteractiveStack, "call pam_pim.so inside directly before pam_systemd", "sudo", func(lines []string) bool {
-			return pam.Tool != configfiles.Authselect || hasInsideLines(lines) // with authselect, sudo's stack includes pam_systemd
+			// This is required only on systems with authselect, where sudo's PAM stack calls pam_systemd.
+			return pam.Tool != configfiles.Authselect || hasInsideLines(lines)
 		}},
 	} {
 		file := "/etc/pam.d/" + stack.name

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// Pool is how this machine enrols in a pool. It is zero for other hosts.
+// Pool holds the enrolment settings and status of a host in a pool, which boots from an image and enrols by itself. For
+// other hosts it is the zero value.
 type Pool struct {
 	Key          string // path of the provisioning key
 	TokenCommand string
@@ -25,8 +26,9 @@ type Pool struct {
 	OldAddress string
 }
 
-// checkPool reports a failing token renewal, an image that is about to expire, and enrolment files that users other
-// than root can change or read.
+// checkPool checks a host that enrolled by itself as part of a pool. It reports if renewing the host's token fails, or
+// if the policy file in its boot image is about to expire. It also reports enrolment files that users other than root
+// can change, and a provisioning key that they can read.
 func checkPool(_ context.Context, p HostState) (found []Finding) {
 	pool := p.Pool
 	if pool.TokenCommand != "" && pool.TokenCreated != 0 && statement.TimeOf(p.Now()).Sub(pool.TokenCreated) > statement.Day {
@@ -39,8 +41,8 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 		found = append(found, pool.renewalFailed())
 	}
 
-	// Warn in the days before the image's policy file expires, but not afterwards. This host cannot tell whether the
-	// image has been rebuilt, so a long-lived host would otherwise warn for ever.
+	// Warn in the days before the policy file in this host's boot image expires, but stop once it has. The host cannot
+	// tell whether the image has been rebuilt since it booted, so otherwise it would warn for as long as it runs.
 	if now := statement.TimeOf(p.Now()); now < pool.ImageExpires && now.Add(expiryNotice) >= pool.ImageExpires {
 		found = append(found, finding.New(finding.PoolImageExpiresSoon, "pool",
 			fmt.Sprintf("the signed policy file that this host booted with expires at %s; after that, new machines "+

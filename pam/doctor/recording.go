@@ -20,8 +20,9 @@ import (
 
 // recorded describes the sessions that must be recorded on this host.
 type recorded struct {
-	// logins lists the accounts whose logins are recorded: first those that roles name, then users' personal accounts.
-	// The placeholder finding.OwnAccounts stands for the accounts of SSO users, whose names are unknown.
+	// logins lists the accounts whose logins are recorded. Accounts that roles name come first, followed by users'
+	// personal accounts. We do not know the account names of SSO users, so the single entry finding.OwnAccounts stands
+	// for all of them.
 	logins []statement.Account
 	sudo   bool
 }
@@ -96,7 +97,8 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 
 func checkSSHDEnvironment(p HostState) []Finding {
 	stack, _ := readPhase(p.Platform.PAM, "sshd", "session", 0) // the Findings function reports unreadable PAM files
-	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)     // the auth phase matters too, because sshd calls pam_setcred
+	// Read the auth phase too: sshd calls pam_setcred, which makes pam_env lines in that phase set variables.
+	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)
 	return checkPAMEnv(append(stack, auth...))
 }
 
@@ -156,7 +158,8 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 	return found
 }
 
-// restrictedShells refuse to run a program by its path. sshd starts pim-record through the account's shell.
+// restrictedShells lists shells with which logins cannot be recorded. sshd starts pim-record through the account's
+// shell, and these shells refuse to run a program by its path.
 var restrictedShells = []string{"git-shell", "rbash", "rksh", "rzsh"}
 
 func checkRecordedShell(l login) []Finding {
@@ -172,7 +175,8 @@ func checkRecordedShell(l login) []Finding {
 	return []Finding{f}
 }
 
-// checkConfinedLogins finds the accounts that SELinux confines: their recorder may not connect to the agent.
+// checkConfinedLogins reports the accounts whose logins SELinux confines. Those logins cannot be recorded, because
+// SELinux does not let pim-record connect to the agent.
 func checkConfinedLogins(dir string, logins []statement.Account) (found []Finding) {
 	config, _ := linesOf(dir + "/config") // without these files SELinux confines no login
 	users := map[string]string{}
@@ -209,7 +213,8 @@ func describeLogins(account statement.Account) string {
 	return "logins as " + string(account)
 }
 
-// overrulesRecorder returns the setting of sshd under which pim-record does not start.
+// overrulesRecorder returns an sshd setting that would keep pim-record from starting, such as ForceCommand, or "" if
+// there is none.
 func overrulesRecorder(have sshd.Settings) string {
 	for _, keyword := range []string{"ForceCommand", "ChrootDirectory"} {
 		if value := have.Get(keyword); !sshd.SameValue(value, "none") {
@@ -250,9 +255,11 @@ var (
 	inHome     = regexp.MustCompile(`HOME|USER|~|/home/|/root\b`)
 )
 
-// leadsHome reports whether a pam_env line could make the shell run a user's own files before recording starts. One way
-// is to set HOME, which our PAM module points to a missing directory so that ~/.bashrc does not run. The other is to
-// point one of startVariables into a home directory.
+// leadsHome reports whether a line of pam_env's configuration could make the shell run a user's own files before
+// recording starts. Two kinds of line can do that.
+//
+// The first sets HOME. Our PAM module points HOME to a nonexistent directory so that ~/.bashrc does not run, and the
+// line would undo that. The second points one of startVariables, such as BASH_ENV, into a home directory.
 func leadsHome(line string) bool {
 	m := assignment.FindStringSubmatch(line)
 	return m != nil && (m[1] == "HOME" || (slices.Contains(startVariables, m[1]) && inHome.MatchString(m[2])))

@@ -50,7 +50,8 @@ func groupsOf(ctx context.Context, account string) []string {
 	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })
 }
 
-// refusalOfCertificates returns the setting that keeps a certificate of our CAs from starting a session.
+// refusalOfCertificates looks for an sshd setting that would make every login with our certificates fail. It returns a
+// description of the setting, or "" if there is none.
 func refusalOfCertificates(have sshd.Settings) string {
 	unreadable := func(file string) bool {
 		_, err := os.Stat(file)

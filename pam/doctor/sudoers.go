@@ -13,8 +13,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// verifySudoers checks that only harmless settings follow our rule that denies everything, because the last matching
-// rule wins.
+// verifySudoers checks that sudo reads nothing after our sudoers file (dropIn), except harmless Defaults lines. In
+// sudoers the last matching rule wins, so a later rule could override our rule that denies everything.
 func verifySudoers(file, dropIn string) []Finding {
 	text, err := system.ReadRegular(file)
 	if err != nil {
@@ -88,8 +88,9 @@ func verifyOneSudoers(ours, own string) []Finding {
 		"move its lines into "+ours+" with visudo; then: rm "+own)}
 }
 
-// verifySudoSource checks that the sudoers line of nsswitch.conf gives the sudoers files the last word. Like
-// verifySudoPlugins, it reads lines as sudo does: case is ignored, and a backslash continues a line.
+// verifySudoSource checks that "files" is the last source on the sudoers line of nsswitch.conf, so that rules from LDAP
+// or SSSD cannot override ours. Like verifySudoPlugins, it interprets lines as sudo does: case is ignored, and a
+// backslash continues a line.
 func verifySudoSource(nsswitch string, sources [][]string) []Finding {
 	var found []Finding
 	for _, words := range sources {
@@ -134,7 +135,8 @@ func verifySudoPlugins(conf string, plugins [][]string) []Finding {
 	return found
 }
 
-// isSudoPlugin reports whether a plugin is one of sudo's own, without options. Others may decide anything.
+// isSudoPlugin reports whether a Plugin line in sudo.conf loads one of the standard sudoers plugins, with no options.
+// With any other plugin or option, we cannot know what sudo allows.
 func isSudoPlugin(plugin []string) bool {
 	return len(plugin) == 2 && slices.Contains([]string{"sudoers_policy", "sudoers_io", "sudoers_audit"}, plugin[0]) &&
 		plugin[1] == "sudoers.so"

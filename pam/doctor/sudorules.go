@@ -23,9 +23,11 @@ import (
 // openWindows is the directory in which the agent keeps a file for each open grant.
 const openWindows = "/run/pim-ssh/open"
 
-// verifySudoRules checks all sudo rules. Only exemptions and grants' rules may follow our default deny rule. sudo-rs
-// skips many lines that classic sudo accepts and still applies the rest, so with sudo-rs the check continues after a
-// refused line.
+// verifySudoRules checks all sudo rules. Our rule that denies everything may be followed only by exemptions and grants'
+// rules.
+//
+// If visudo rejects a line, the check normally stops there. With sudo-rs it continues, because sudo-rs rejects many
+// lines that classic sudo accepts, and still applies the remaining rules.
 func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Finding {
 	var refused []Finding
 	if err := enforce.CheckSudoers(ctx, sudo, configfiles.SudoersFile); err != nil {
@@ -42,8 +44,11 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
 }
 
-// refusedLine returns the finding for a sudoers line that visudo rejects. Normally that stops the check of sudoers, so
-// the agent keeps its earlier findings. With sudo-rs the other lines are still checked, and AboutSkippedLine says so.
+// refusedLine returns the finding for a sudoers line that visudo rejects.
+//
+// With classic sudo, doctor then checks no rules at all, so this finding makes the agent keep its earlier findings
+// about sudo. With sudo-rs, doctor still checks the other lines. The finding is then marked AboutSkippedLine, and does
+// not keep earlier findings.
 func refusedLine(sudo sudoers.Tools, why error) Finding {
 	var about finding.Subject
 	if sudo.Basic {
@@ -106,11 +111,11 @@ func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	return sudoers.Parse(out)
 }
 
-// readBasicSudoers reads sudoers with our own parser, for a sudo with fewer features, such as sudo-rs. It fails if the
-// parser skips a line, because that line could mean anything to sudo.
+// readBasicSudoers reads sudoers with our own parser. It is for a sudo with fewer features, such as sudo-rs. It fails
+// if the parser has to skip a line, because we cannot know what that line means to sudo.
 //
-// It leaves out the grants' rules. Such a sudo lacks NOTAFTER, by which verifyOrder would recognise them.
-// verifyRuleFiles checks their directory instead.
+// The result omits the grants' rules. verifyOrder recognises those by their NOTAFTER option, which such a sudo lacks,
+// so it would report them as unauthorised. verifyRuleFiles checks the grants' files instead.
 func readBasicSudoers(root string) (sudoers.File, error) {
 	read, err := sudoersfile.Read(root, "", configfiles.SudoersFile)
 	all := sudoers.File{Defaults: read.Defaults}
@@ -122,7 +127,8 @@ func readBasicSudoers(root string) (sudoers.File, error) {
 	return all, errors.Join(append(read.Skipped, err)...)
 }
 
-// verifyOrder checks that only exemptions and rules with NOTAFTER follow our default deny rule.
+// verifyOrder checks that our sudo rule that denies everything is followed only by exemptions and grants' rules. It
+// recognises a grant's rule by its expiry time, the NOTAFTER option.
 func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 	deny := -1
 	mustBeDenied := func(account statement.Account) bool { return !slices.Contains(p.KeepSudoers(), account) }
@@ -159,9 +165,9 @@ func (p checker) exempts(r sudoers.Spec) bool {
 	})
 }
 
-// ruleAbout classifies a foreign sudo rule that comes after our deny rule. It returns AboutServiceAccount if the rule
-// cannot apply to any user's account, and "" otherwise. The first case is less serious, because PAM allows sudo only
-// with a grant, and service accounts hold none.
+// ruleAbout classifies a sudo rule that pim-ssh did not write, and that overrides our rule that denies everything. It
+// returns AboutServiceAccount if the rule applies only to service accounts, and "" if it may apply to a user. A rule
+// for a service account is less serious: that account has no grant, so our PAM module still refuses its sudo.
 func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 	for _, user := range r.Users {
 		name, named := user["username"].(string)
@@ -173,7 +179,8 @@ func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 	return finding.AboutServiceAccount
 }
 
-// verifyRuleFiles checks that the directory of grants' rules has only files of open grants.
+// verifyRuleFiles checks the directory where the agent writes a sudoers file for each grant. It reports every file that
+// does not belong to a grant that is currently set up.
 func verifyRuleFiles(rules, windows string) []Finding {
 	entries, err := os.ReadDir(rules)
 	if os.IsNotExist(err) {
@@ -199,8 +206,11 @@ func verifyRuleFiles(rules, windows string) []Finding {
 	return found
 }
 
-// hasWindowFile reports whether a sudoers file belongs to an open grant, which has a window file. The agent removes the
-// sudoers file before the window file. So if both are missing, the grant has just ended, and the result is also true.
+// hasWindowFile reports whether a grant's sudoers file (rules) is legitimate. That is so if the agent's state file for
+// the grant (window) exists.
+//
+// The grant may also have ended since the caller listed the directory. The agent removes the sudoers file first, so
+// both files are then gone, and the result is true as well.
 func hasWindowFile(rules, window string) bool {
 	if _, err := os.Lstat(window); err == nil {
 		return true

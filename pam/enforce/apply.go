@@ -73,8 +73,9 @@ func (h Host) refusalsBeforeWriting(ctx context.Context) []error {
 	return errs
 }
 
-// write writes all files in /etc. The first time it stops at the first error. Later it does as much as it can: an error
-// in somebody's sshd_config must not keep the sudo rules from being repaired.
+// write writes all our files in /etc. If the host is enforcing for the first time, it stops at the first error.
+// Otherwise it runs all steps despite errors, so that a mistake in sshd_config, for example, does not keep the sudo
+// rules from being repaired.
 func (h Host) write(ctx context.Context, first bool) error {
 	h = h.WithServers(sshd.Find(ctx, h.Platform).Servers)
 	var errs []error
@@ -87,8 +88,10 @@ func (h Host) write(ctx context.Context, first bool) error {
 	return errors.Join(errs...)
 }
 
-// steps returns the changes in an order that is safe at every point: the module learns the grant-only accounts before
-// sshd and sudo call it. Trial runs the same steps, so a step must write only below trialDirs, and must affect running
+// steps returns the steps that configure the host. Their order keeps the host safe in between. In particular, the PAM
+// module is told which accounts require a grant before sshd and sudo are made to call it.
+//
+// A dry run (Host.Trial) runs the same steps. So a step must write only below trialDirs, and must affect running
 // services only through systemctl.
 func (h Host) steps(ctx context.Context, first bool) []func() error {
 	reload := h.prepareReload(ctx, first || !h.Unattended)
@@ -122,8 +125,8 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 	}
 }
 
-// checkAgent refuses a first enforcement unless the agent runs and starts at boot: without it nobody but root could use
-// sudo.
+// checkAgent returns an error unless the agent is running and enabled at boot. That is required before a host starts
+// enforcing, because without the agent nobody but root could use sudo.
 func (h Host) checkAgent(ctx context.Context) error {
 	for _, ask := range [][]string{{"is-active", "pim-hostd.socket"}, {"is-active", "pim-hostd.service"},
 		{"is-enabled", "pim-hostd.socket"}, {"is-enabled", "pim-hostd.service"}} {
@@ -142,8 +145,11 @@ func Enforcing() bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// addModuleNames creates a file in EnforcingDir for each name, before anything asks the PAM module about them. The
-// first time, the directory is filled and then renamed into place, so that a host never enforces with an empty list.
+// addModuleNames tells the PAM module which accounts require a grant, by creating an empty file for each name in
+// EnforcingDir. Call it before sshd and sudo are configured to ask the module about those accounts.
+//
+// The host enforces as soon as that directory exists. So the first time, the directory is filled under a temporary name
+// and then renamed, and is never seen empty.
 func addModuleNames(names []statement.Account) error {
 	dir := configfiles.EnforcingDir
 	if !Enforcing() {
@@ -168,8 +174,10 @@ func addModuleNames(names []statement.Account) error {
 	return os.Rename(dir, configfiles.EnforcingDir)
 }
 
-// openConsole removes the ConsoleRefused marker if the policy lets root log in at the console. removeModuleNames would
-// remove it too, but runs only after all of enforce's files have passed their check, which the stale marker would fail.
+// openConsole removes the ConsoleRefused marker file if the policy lets root log in at the console.
+//
+// This cannot be left to removeModuleNames, which removes other stale markers. That function runs only after our files
+// have passed verification, and a stale ConsoleRefused would make them fail.
 func (h Host) openConsole() error {
 	if h.Console == policy.ConsoleRefuses {
 		return nil
@@ -177,8 +185,8 @@ func (h Host) openConsole() error {
 	return atomicfile.RemoveNoSync(filepath.Join(configfiles.EnforcingDir, configfiles.ConsoleRefused))
 }
 
-// removeModuleNames removes the accounts that the policy no longer has. It runs last, when sshd no longer asks about
-// them.
+// removeModuleNames removes all files from EnforcingDir except those named in keep, so the PAM module stops requiring a
+// grant for the other accounts. It must run last, after sshd has been reconfigured for those accounts.
 func removeModuleNames(keep []statement.Account) error {
 	entries, err := os.ReadDir(configfiles.EnforcingDir)
 	if err != nil {
@@ -215,8 +223,8 @@ func (h Host) checkSSHD(ctx context.Context) error {
 	return nil
 }
 
-// Observe installs only the PAM lines, which always succeed while the host does not enforce, and undoes everything
-// else.
+// Observe puts the host into observe mode. It removes all configuration for enforcement, and installs only the PAM
+// lines that call our module. In this mode the module allows everything.
 func Observe(ctx context.Context, platform configfiles.Platform) error {
 	h := Host{Plan: configfiles.Plan{Platform: platform}}
 	if err := h.undo(ctx); err != nil {
@@ -225,13 +233,13 @@ func Observe(ctx context.Context, platform configfiles.Platform) error {
 	return h.addModuleLines(ctx, false)
 }
 
-// undo removes everything that enforce wrote from /etc. The module stops refusing first, so that nobody is locked out
-// meanwhile.
+// undo removes from /etc everything that enforce wrote. It removes EnforcingDir first, which makes the PAM module allow
+// everything, so that nobody is locked out during the other steps.
 func (h Host) undo(ctx context.Context) error {
 	return errors.Join(
 		os.RemoveAll(configfiles.EnforcingDir),
-		// End the groups now. New logins are no longer moved into a grant's unit, so they must not get a grant's
-		// groups.
+		// Remove accounts from their grants' Unix groups now. From here on, new logins are not moved into a grant's
+		// unit and do not end with it, so they must not get those groups.
 		endGroupMemberships(),
 		accounts.Machine.Expire(ctx, h.run),
 		h.removeModuleLines(ctx),

@@ -14,9 +14,11 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// authselect regenerates the shared PAM stacks and nsswitch.conf whenever it runs, so our lines must be in the selected
-// profile. That also overwrites manual edits. So we run authselect only if the files are still as it generated them,
-// and otherwise edit them in place.
+// On the RHEL family, the authselect tool generates the shared PAM files and nsswitch.conf from a profile. Our lines
+// must be in the selected profile, or the tool's next run would remove them.
+//
+// Running authselect also overwrites an administrator's manual edits to those files. So we run it only if there are no
+// such edits, and otherwise edit the files in place.
 
 const (
 	selectionFile = authselectDir + "/authselect.conf"
@@ -54,8 +56,8 @@ func settingLines(text string) []string {
 // previewedFile matches the heading before each file in the output of `authselect test`.
 var previewedFile = regexp.MustCompile(`(?m)^File (/\S+):.*$`)
 
-// mayRunAuthselect reports whether running authselect would lose no manual edits: apart from our own changes, every
-// file matches what the selection generates.
+// mayRunAuthselect reports whether authselect can run without overwriting an administrator's manual edits. It compares
+// each file with what authselect would generate, ignoring our own changes.
 func (h Host) mayRunAuthselect(ctx context.Context, s selection) bool {
 	if s.profile == "" {
 		return false

@@ -74,12 +74,15 @@ func (p profile) digest() string {
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// origin is the content of originFile.
+// origin records which authselect profile ours was copied from, and a hash of that profile's templates at the time. It
+// is stored in originFile.
 type origin struct{ base, digest string }
 
-// readOrigin returns where our profile was copied from, and the current state of that base profile. It returns false if
-// the base is gone or if somebody edited our copy, as hardening scripts do with whichever custom profile is selected.
-// In both cases only our copy has the administrator's settings.
+// readOrigin returns which authselect profile ours was copied from, and the current contents of that base profile.
+//
+// It returns false if our copy is now the only place with the administrator's settings. That is so if the base profile
+// is gone, or if somebody has edited our copy. Hardening scripts do that, because they edit whichever custom profile is
+// selected.
 func readOrigin() (origin, profile, bool) {
 	text, _ := os.ReadFile(filepath.Join(ourProfileDir, originFile)) // if the file is missing, no digest matches
 	var o origin
@@ -124,9 +127,9 @@ func customTemplates() []string {
 	return files
 }
 
-// sssLast matches the nsswitch.conf line that authselect's with-sudo feature writes. sudo obeys the last matching rule,
-// so SSSD's rules would override our deny-all rule. While the host enforces, we put SSSD first, so that its rules are
-// overridden like the existing rules in files.
+// sssLast matches the line "sudoers: files sss", which authselect's with-sudo feature writes to nsswitch.conf. sudo
+// obeys the last matching rule, so in that order rules from SSSD would override our rule that denies everything. While
+// the host enforces, we swap the two sources, so that our rule overrides SSSD's.
 var sssLast = regexp.MustCompile(`(?m)^(sudoers:[ \t]+)files sss([ \t]*(\{.*)?)$`)
 
 const sssFirst = "sss files # pim-ssh swapped: files sss"

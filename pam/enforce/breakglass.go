@@ -11,7 +11,8 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// writeBreakglass writes what custodians need besides our drop-ins, or removes it if the policy has no custodians.
+// writeBreakglass sets up the account, directories, key file and systemd unit for break-glass logins. If the policy has
+// no custodians, it calls removeBreakglass instead. Other steps write the settings for sshd and sudo.
 func (h Host) writeBreakglass(ctx context.Context) error {
 	if h.Breakglass == nil {
 		return h.removeBreakglass(ctx)

@@ -15,7 +15,8 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// Change is one thing that a first enforcement changes. Its JSON is that of `pim-hostd check -o json`.
+// Change is one change that switching this host to enforcement would make. `pim-hostd check -o json` prints this
+// struct.
 type Change struct {
 	Kind  ChangeKind `json:"kind"`
 	Where string     `json:"where"` // the path of the affected file
@@ -34,8 +35,9 @@ const (
 	SudoRule    ChangeKind = "sudo_rule"    // an existing sudo rule stops working
 )
 
-// changedFiles compares the upper layer of the overlay on dir with the original files. It compares contents, because
-// tools rewrite some files unchanged.
+// changedFiles lists the files in dir that a dry run created, edited or removed. The dry run wrote to an overlayfs,
+// whose changes are in the directory "upper"; "below" gives access to the original files. Contents are compared,
+// because tools rewrite some files without changing them.
 func changedFiles(dir, upper string, below *os.Root) ([]Change, error) {
 	var changes []Change
 	err := fs.WalkDir(os.DirFS(upper), ".", func(name string, entry fs.DirEntry, err error) error {
@@ -106,7 +108,8 @@ func (h Host) overrides(own sshd.Config) []Change {
 	return changes
 }
 
-// ManagersInUse describes, for each account, the user manager that StopServices would stop.
+// ManagersInUse lists the systemd user managers that --stop-services would stop. It maps each account name to a
+// description of its manager.
 func (h Host) ManagersInUse() map[string]string {
 	lines := map[string]string{}
 	for _, f := range h.userServices() {

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// custodianStacks are the PAM services and phases that a break-glass login goes through. sudo's session phase needs no
-// line, because it cannot lock custodians out.
+// custodianStacks lists the PAM files and phases that get our break-glass line, which skips the other modules. sudo's
+// session phase is not listed, because it cannot lock custodians out.
 var custodianStacks = []struct {
 	file   string
 	phases []string

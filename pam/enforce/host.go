@@ -17,7 +17,7 @@ type Host struct {
 	configfiles.Plan
 	Unattended   bool // the agent is applying the plan, so sshd is reloaded only if our sshd files change
 	StopServices bool // root asked to stop the user services of grant-only accounts
-	BeforeAgent  bool // a dry run does not require the agent to be running yet
+	BeforeAgent  bool // skip the check that the agent is running; for a dry run before the agent has been started
 
 	passwd         system.Passwd
 	uids           map[statement.Account]uint32

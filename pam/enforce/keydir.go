@@ -52,8 +52,8 @@ func (d keyDir) prune() error {
 	return errors.Join(errs...)
 }
 
-// pruneAfter prunes only if sshd reloaded successfully. Under its old configuration, this directory may be the only
-// place where sshd looks for an account's keys.
+// pruneAfter removes obsolete key files, but only if sshd was reloaded successfully (reloadErr is nil). Otherwise sshd
+// still has its old configuration, under which these files may be an account's only authorized keys.
 func (d keyDir) pruneAfter(reloadErr error) error {
 	if reloadErr != nil {
 		return reloadErr

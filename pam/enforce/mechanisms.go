@@ -32,7 +32,8 @@ func probePidfds() []finding.Finding {
 		"boot Linux 5.10 or later; in a container, allow pidfd_open and pidfd_send_signal")}
 }
 
-// unitProperties are the most recently introduced systemd properties that a grant's unit needs.
+// unitProperties are the systemd properties that we look for to tell whether systemd is new enough. They are the newest
+// of those that a grant's unit needs.
 var unitProperties = []string{"DelegateControllers", "OOMPolicy", "RuntimeMaxUSec"}
 
 func probeUnits(ctx context.Context) []finding.Finding {

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// enableProfiles lets the system's tool insert our lines into the shared PAM stacks.
+// enableProfiles runs pam-auth-update to enable our profiles, which adds our lines to the system-wide PAM files.
 func (h Host) enableProfiles(ctx context.Context, names ...string) error {
 	pam := h.Platform.PAM
 	packages := h.Platform.Packages

@@ -14,8 +14,9 @@ import (
 // penalties returns the text of the PerSourcePenalties drop-in, or "" if sshd lacks that feature or the administrator
 // has configured it.
 func (h Host) penalties() string {
-	program, err := system.ReadRegular(h.Platform.SSH.SessionProgram) // sshd-session and penalties both arrived in OpenSSH 9.8
-	config, _ := sshd.ReadConfig(configfiles.SSHDConfig)              // doctor reports an unreadable configuration
+	// If the sshd-session program is missing, OpenSSH is older than 9.8 and has no PerSourcePenalties.
+	program, err := system.ReadRegular(h.Platform.SSH.SessionProgram)
+	config, _ := sshd.ReadConfig(configfiles.SSHDConfig) // doctor reports an unreadable configuration
 	hasOwn := slices.ContainsFunc(config, func(d sshd.Directive) bool {
 		return strings.HasPrefix(d.Keyword, "persourcepenalt") && d.File != configfiles.PenaltiesDropIn
 	})

@@ -72,8 +72,9 @@ func (h Host) withoutSchedulers() []statement.Account {
 	return append(slices.Clone(h.GrantOnly), policy.BreakglassAccount)
 }
 
-// onlyRootWithout reports whether only root may schedule jobs when both a deny file and its allow file are missing. In
-// that case we never create the deny file, because that would allow every account that it does not list.
+// onlyRootWithout takes the path of cron.deny or at.deny. It reports whether only root may schedule jobs if neither
+// that file nor the matching .allow file exists. If so, we must not create the deny file, because every account that it
+// does not list would then be allowed.
 func (h Host) onlyRootWithout(deny string) bool { return deny == atDeny || !h.Platform.CronForAll }
 
 func (h Host) denyIn(file string, u *undo) error {
@@ -119,7 +120,8 @@ func (h Host) denyIn(file string, u *undo) error {
 	if err := writeUndo(*u); err != nil {
 		return err
 	}
-	// Our lines come first, so that the rest of the file stays byte for byte, even without a last newline.
+	// Prepend our lines rather than appending them. That leaves the existing text unchanged, even if it does not end
+	// with a newline.
 	return writeKeepingOwner(file, ours+string(text))
 }
 
@@ -148,8 +150,8 @@ func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
 	return nil
 }
 
-// maskManagers masks the user managers of grant-only accounts, except for keptManagers. logind would start
-// user@UID.service, whose processes are in no grant's unit.
+// maskManagers masks the systemd user manager (user@UID.service) of each account that requires a grant, except those in
+// keptManagers. Otherwise logind would start the manager, and its processes would run outside any grant's unit.
 func (h Host) maskManagers(ctx context.Context, u *undo) error {
 	kept := h.keptManagers()
 	var names []string
@@ -159,9 +161,9 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 			continue
 		}
 
-		// Remember whether the account had lingering enabled, so that undoing enforcement can restore it. Do so only
-		// before the first masking. Lingering that appears later may have been enabled under a grant, and must not be
-		// restored.
+		// Save whether `loginctl enable-linger` was set for the account, so that it can be restored when the host stops
+		// enforcing. Save it only before the manager is first masked. If it is set later, a user may have done that
+		// under a grant, so it must not be restored.
 		if !slices.Contains(u.Masked, unit) && !units.IsMaskedPersistently(unit) {
 			if err := saveLinger(string(a), u); err != nil {
 				return err
@@ -181,7 +183,7 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 	}
 
 	for _, unit := range names {
-		if !slices.Contains(u.Masked, unit) { // the unit is already listed if somebody removed our mask
+		if !slices.Contains(u.Masked, unit) { // avoid a duplicate: we may have masked this unit before, and somebody unmasked it
 			u.Masked = append(u.Masked, unit)
 		}
 	}

@@ -28,8 +28,9 @@ func (h Host) sharedStacks() []string {
 //
 // On Debian it first tries pam-auth-update. But that tool skips files that were edited by hand, and puts our lines
 // after any that an administrator added. In those cases we edit the files directly, and place all our lines ourselves.
-// Later runs of the tool do not duplicate them: it finds none of them where it would have put them, so it treats our
-// profile as disabled.
+//
+// A later run of pam-auth-update does not add our lines a second time. The tool finds none of them in the place where
+// it would put them, and concludes that our profile is disabled.
 func (h Host) addModuleLines(ctx context.Context, inside bool) error {
 	if h.Platform.PAM.Tool == configfiles.Authselect {
 		return h.addWithAuthselect(ctx, inside)
@@ -40,8 +41,8 @@ func (h Host) addModuleLines(ctx context.Context, inside bool) error {
 		profiles = append(profiles, h.Platform.PAM.EnforceProfile)
 	}
 
-	// Check hasInside too. A stack without pam_systemd passes callsModule without InsideLine, but we want the tool to
-	// add the line anyway, in case pam_systemd is installed later.
+	// Return early only if InsideLine is also present or absent as requested. The "calls" result does not require that
+	// line on a host without pam_systemd. But we want it there too, in case pam_systemd is installed later.
 	if calls, hasInside := h.callsModule(inside); calls && hasInside == inside {
 		return nil
 	}
@@ -66,8 +67,8 @@ func (h Host) callsModule(inside bool) (calls, hasInside bool) {
 	return true, hasInside
 }
 
-// removeModuleLines removes our lines from the shared stacks, including those that the system's tool leaves behind in
-// files that were edited by hand.
+// removeModuleLines removes our lines from the system-wide PAM files. After running pam-auth-update it also edits the
+// files directly, because that tool skips files that were edited by hand.
 func (h Host) removeModuleLines(ctx context.Context) error {
 	if h.Platform.PAM.Tool == configfiles.Authselect {
 		return h.removeWithAuthselect(ctx)

@@ -35,9 +35,10 @@ func (h Host) prepareReload(ctx context.Context, always bool) (reload func() err
 
 // ourSSHDFiles returns the contents of those of our files that require an sshd reload when they change.
 //
-// The CA file is one of them, although sshd reads it at each login. We disable its keys while a foreign line in
-// sshd_config trusts it for other accounts, and enable them again when that line is removed. Without a reload, the
-// running sshd would still obey the removed line.
+// The CA file is among them, although sshd reads it again at each login. The reason is that we disable its keys while
+// an administrator's line in sshd_config trusts the file for other accounts. When that line is removed, we enable the
+// keys again. sshd must then be reloaded, or it would still obey the removed line and accept our certificates for those
+// accounts.
 func ourSSHDFiles() (contents []string) {
 	for _, file := range []string{configfiles.SSHDDropIn, configfiles.PenaltiesDropIn, configfiles.CAFile} {
 		text, _ := os.ReadFile(file) // a missing file counts as empty

@@ -43,9 +43,11 @@ func (h Host) touchByTool(tool string, args []string) {
 	}
 }
 
-// Touched reports whether this process may have changed a file. The subject is a path, or FILE:NAME for one account's
-// line in a file, as in "/etc/passwd:breakglass". For a file that no longer exists, the result is also true if it is
-// one that enforce can remove.
+// Touched reports whether this process may have changed a file. The subject is either a path, or FILE:NAME for one
+// account's line in a file, as in "/etc/passwd:breakglass".
+//
+// Pass exists = false if the file has been deleted. If it is one of the files that enforce may delete, Touched then
+// assumes that this process did so.
 func Touched(subject string, exists bool) bool {
 	if !exists && (strings.Contains(subject, "pim-ssh") || subject == configfiles.BreakglassUnitFile ||
 		filepath.Dir(subject) == units.LingerDir ||

@@ -60,7 +60,9 @@ func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 	}
 
 	for _, f := range h.unaccepted(ctx, check) {
-		if !incomplete || !f.IsRepairable() { // a repairable finding may just be the result of a failed step
+		// After a failed step, skip findings that enforce would repair, because they may only be a symptom of that
+		// failure.
+		if !incomplete || !f.IsRepairable() {
 			errs = append(errs, &Error{f})
 		}
 	}
@@ -69,8 +71,8 @@ func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 	return Outcome{asFindings(errs), append(files, h.overrides(own)...)}, err
 }
 
-// asFindings returns a finding for each error. If two have the same text it keeps the later, which has a more specific
-// id.
+// asFindings converts errors to findings. If two errors have the same text, it keeps only the later one, whose finding
+// ID is more specific.
 func asFindings(errs []error) []finding.Finding {
 	var found []finding.Finding
 	for _, err := range errs {
@@ -95,8 +97,9 @@ const trialLayers = "/dev/shm"
 
 func layerOf(dir string) string { return filepath.Join(trialLayers, strings.ReplaceAll(dir, "/", "-")) }
 
-// mountCopies makes all files read-only for this process, and then covers each of trialDirs with an overlay in memory.
-// So a write to another place fails, and changes nothing.
+// mountCopies isolates a dry run from the real machine. It makes all file systems read-only for this process, and
+// mounts an in-memory overlay on each of trialDirs. Writes to those directories go to memory, and writes anywhere else
+// fail.
 func (h Host) mountCopies() error {
 	own, err := os.Readlink("/proc/self/ns/mnt")
 	parents, unknown := os.Readlink("/proc/" + strconv.Itoa(os.Getppid()) + "/ns/mnt")

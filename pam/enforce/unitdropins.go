@@ -17,7 +17,8 @@ var decisiveKeys = regexp.MustCompile(`^(Exec|Kill|Send|Runtime(Max|Randomized)|
 	`TimeoutStopSec|TimeoutAbortSec|OOMPolicy|DefaultDependencies|IgnoreOnIsolate|RefuseManualSt(art|op)|` +
 	`Requires|Requisite|BindsTo|PartOf|Conflicts|After)$`)
 
-// overrulingLines returns the drop-in lines that set one of decisiveKeys differently from the unit, as "FILE: LINE".
+// overrulingLines finds the lines in systemd drop-in files that change an essential setting (decisiveKeys) of the
+// break-glass unit. "unit" is the text of our unit file. Each result has the form "FILE: LINE".
 func overrulingLines(unit string, dropIns []string) []string {
 	ours := strings.Split(unit, "\n")
 	var found []string

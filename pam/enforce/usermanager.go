@@ -14,9 +14,11 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// managerUnit returns the unit of an account's user manager, by the uid in passwd or in a directory such as LDAP. It is
-// empty for an unknown account, which nobody can log in to. If the account appears later, the next check masks its
-// unit.
+// managerUnit returns the name of an account's systemd user manager, user@UID.service. It looks up the uid in
+// /etc/passwd, and then in a directory service such as LDAP.
+//
+// It returns "" if the account does not exist. That is safe, because nobody can log in to such an account. If it is
+// created later, the next check masks its manager.
 func (h Host) managerUnit(account string) string {
 	if uid, local := h.uids[statement.Account(account)]; local {
 		return fmt.Sprintf("user@%d.service", uid)

@@ -17,9 +17,11 @@ import (
 
 const userManagerStack = configfiles.PAMDir + "/systemd-user"
 
-// userManagerOverride returns the text for /etc/pam.d/systemd-user, on systems where systemd ships that file in the
-// vendor directory. The text includes the shipped file, so that systemd upgrades still take effect. Do not reword its
-// first line, or the files that earlier releases wrote are no longer recognised as ours.
+// userManagerOverride returns the content of /etc/pam.d/systemd-user, for systems where systemd installs its own
+// version outside /etc. Our file refers to that version with "include" lines instead of copying it, so that systemd
+// upgrades still take effect.
+//
+// Do not reword the first line, or files that earlier releases wrote will no longer be recognised as ours.
 func (h Host) userManagerOverride() string {
 	text := "# Written by pim-hostd enforce; pim-hostd observe takes it away.\n\n"
 	for _, phase := range []string{"auth", "account", "session"} {

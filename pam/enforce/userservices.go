@@ -7,9 +7,12 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// An account that becomes grant-only may have services in its user manager, such as rootless containers. Masking the
-// manager would stop them, at once or at the next boot, so we keep the manager until root passes --stop-services. Until
-// then grants cannot use that account, because a session could have the manager start processes that outlive the grant.
+// We normally mask the systemd user manager of an account that requires a grant. But the manager may already run
+// services, such as rootless containers, and masking would stop them, at once or at the next boot. So we keep such a
+// manager until root passes --stop-services.
+//
+// Meanwhile grants cannot use the account, because a session could ask the manager to start processes that outlive the
+// grant.
 
 // acceptsManager reports whether host.yaml accepts the UserServices finding for an account. The account then keeps its
 // systemd user manager, and grants may use the account anyway.

@@ -9,18 +9,21 @@ import (
 	"pim-ssh/broker"
 )
 
-// The timers need PID 1, which may hang. So the main process of a grant's unit is a backstop: a script that kills the
-// unit's cgroup once the last timer is overdue. It runs as root in the system's bash, which can wait, tell the time and
-// kill without starting a process. The unit needs a main process anyway, so the backstop takes no extra pid.
+// A grant's expiry timers do not fire if systemd (PID 1) hangs. So the main process of the grant's unit is a watchdog
+// script, called the backstop. It kills everything in the unit's cgroup once the second timer is overdue. It runs as
+// root in the system's bash, which can sleep, read the time and kill without starting another process. The unit needs a
+// main process anyway, so the script costs no extra pid.
 //
-// The script reads the expiry time from the last timer's unit file. So it follows every change to the window, even by
-// an older agent, and never has to be replaced. While that file is missing, it uses the time that it last read. It also
-// adds up its own sleeps, so setting the clock back does not postpone the kill.
+// The script reads the expiry time from the second timer's unit file. So it notices when the grant is extended or
+// shortened, even by an older version of the agent, and never has to be restarted. While that file is missing, it uses
+// the time that it last read. It also adds up how long it has slept, so setting the clock back does not postpone the
+// kill.
 //
-// It only kills. The sudo rules and groups stay until PID 1 resumes or an agent runs.
+// The script only kills processes. The grant's sudo rules and groups stay until systemd recovers or an agent removes
+// them.
 //
-// The same script is the unit's ExecStop. If the unit is stopped before its end, as at shutdown, it sends SIGTERM to the
-// sessions and waits for them, until systemd kills the unit a second later.
+// The same script is the unit's ExecStop. If the unit is stopped before the grant expires, as at shutdown, the script
+// sends SIGTERM to the sessions and waits for them to exit. systemd kills whatever is left a second later.
 
 // backstopScript is passed on standard input, so it needs no file of ours. systemd 252 would garble it as an argument.
 //
@@ -29,20 +32,22 @@ var backstopScript []byte
 
 const (
 	bash = "/bin/bash"
-	// backstopPause is the number of seconds between the backstop script's checks. The script also gives systemd's last
-	// timer that many seconds to act, before it kills the unit itself.
+	// backstopPause is how often backstop.sh checks the time, in seconds. It is also how long the script waits after
+	// the second expiry timer is due, before it kills the unit itself.
 	backstopPause = 3
 )
 
-// backstopEnvironment makes bash compare times in UTC. Without SHELL, bash would wait for the name service.
+// backstopEnvironment is the environment of backstop.sh. TZ makes it compare times in UTC. SHELL is set because bash
+// would otherwise look it up at startup, and so wait for the name service.
 var backstopEnvironment = []string{"TZ=UTC0", "LC_ALL=C", "SHELL=" + bash}
 
-// backstopCommand is the command line of a backstop that watches a timer's file and kills these cgroups.
+// backstopCommand returns the command line for backstop.sh. The script reads the expiry time from timerFile, and kills
+// the processes in cgroupDirs if systemd fails to.
 func (s Systemd) backstopCommand(timerFile string, cgroupDirs []string) []string {
 	return append([]string{bash, "-s", s.Sleep, strconv.Itoa(backstopPause), timerFile}, cgroupDirs...)
 }
 
-// backstopProperties make the backstop the main process of a grant's unit.
+// backstopProperties returns the systemd properties that run backstop.sh as the main process of a grant's unit.
 func (s Systemd) backstopProperties(stem broker.Stem) []sd.Property {
 	var dirs []string
 	for _, tree := range s.Hierarchies {
@@ -55,6 +60,7 @@ func (s Systemd) backstopProperties(stem broker.Stem) []sd.Property {
 		property("Environment", backstopEnvironment),
 		property("StandardInput", "data"),
 		property("StandardInputData", backstopScript),
-		property("OOMScoreAdjust", int32(-900)), // sessions do not inherit this, because they are not the script's children
+		// Protects the script from the OOM killer; sessions are not its children, so they do not inherit this.
+		property("OOMScoreAdjust", int32(-900)),
 	}
 }

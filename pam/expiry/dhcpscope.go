@@ -13,8 +13,9 @@ import (
 // the prefix.
 const DHCPScope = "pim-dhcp-"
 
-// HandOverDHCPClient moves the sorted pids into a scope of their own, which does not end with any grant. origin is the
-// stem of their grant, or "breakglass".
+// HandOverDHCPClient moves a DHCP client's processes into a new systemd scope, so that they survive the end of the
+// grant. pids must be sorted. origin becomes part of the scope's name: it is the grant's ID without "g-", or
+// "breakglass".
 func HandOverDHCPClient(ctx context.Context, pids []int, origin string) error {
 	var members []uint32
 	for _, pid := range pids {

@@ -14,7 +14,8 @@ import (
 const (
 	// Grace is how long all these steps take, from the message on the terminals to SIGKILL.
 	Grace = 500 * time.Millisecond
-	// HangUpAfter gives the message time to reach the terminal. TerminateAfter gives shells time to save their history.
+	// HangUpAfter is the delay from the message to SIGHUP, which lets the message reach the terminal. TerminateAfter is
+	// the delay from the message to SIGTERM, which lets shells save their history.
 	HangUpAfter, TerminateAfter = 50 * time.Millisecond, 200 * time.Millisecond
 	// RecheckPause is how often the agent checks, during a termination, whether all processes have exited.
 	RecheckPause = 20 * time.Millisecond
@@ -34,7 +35,7 @@ type Termination struct {
 	processes                     map[int]bool
 }
 
-// Found returns how many sessions had processes, and how many processes there were.
+// Found returns the number of non-empty sessions, and of processes, that were seen during the termination.
 func (t *Termination) Found() (sessions, processes int) { return len(t.sessions), len(t.processes) }
 
 // Count adds the sessions' current processes to the totals, and returns the cgroups that are not empty.
@@ -58,8 +59,9 @@ func (t *Termination) Count(sessions map[string]system.Cgroup) (alive []system.C
 	return alive
 }
 
-// Step performs the steps that are due, given the time left until the kill. The first step calls announce. Step returns
-// how long to wait before calling it again, or 0 if all processes have exited or the time is up.
+// Step advances the termination, given the time left until SIGKILL. The first call runs announce to warn the users.
+// SIGHUP and SIGTERM are sent when they are due. It returns how long to wait before the next call, or 0 if all
+// processes have exited or the time is up.
 func (t *Termination) Step(sessions map[string]system.Cgroup, left time.Duration, announce func([]system.Cgroup)) time.Duration {
 	alive := t.Count(sessions)
 	if len(alive) == 0 || left <= 0 {

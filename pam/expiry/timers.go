@@ -18,16 +18,18 @@ import (
 // pim-g-<stem>-last.timer. Each starts a cleanup service that removes the grant's sudo rules and groups, and kills
 // everything in the grant's unit. There are two so that one is always active while the other is being replaced.
 //
-// The cleanup needs new processes, which cannot start if the machine is out of pids or memory. There are two
-// safeguards. First, systemd restarts each cleanup service until it succeeds. Second, the last timer's service has
-// Conflicts= on the grant's unit, so systemd itself stops that unit even if the service cannot start. The first timer's
-// service has no Conflicts=, because the sudo rules should be removed before the kill.
+// The cleanup services cannot start if the machine is out of pids or memory. There are two safeguards against that.
+// First, systemd retries each service until it succeeds. Second, the service of the "-last" timer has Conflicts= on the
+// grant's unit, so systemd stops that unit itself even if the service fails to start.
+//
+// The service of the "-end" timer has no Conflicts=. That would kill the unit straight away, whereas the sudo rules
+// should be removed first.
 
 const (
 	// secondDelay is how much later than the first timer the second fires.
 	secondDelay statement.Seconds = 2
-	// tolerance is how much later than requested a timer's monotonic deadline may be when it is read back. The two can
-	// differ because each Open reads the clocks again.
+	// tolerance is how late an existing timer may be set on the monotonic clock, and still count as correct. Each call
+	// of Open computes the deadline from new clock readings, so the results differ slightly.
 	tolerance = time.Second
 	// retryPause is how long systemd waits before it runs a failed service again.
 	retryPause = time.Second
@@ -54,7 +56,8 @@ func (t timer) unit(stem broker.Stem) string    { return stem.Principal() + t.su
 func (t timer) service(stem broker.Stem) string { return stem.Principal() + t.suffix + ".service" }
 func (t timer) file(stem broker.Stem) string    { return transientDir + t.unit(stem) }
 
-// timedWindow is a Window whose end is fixed on CLOCK_MONOTONIC, so that a slow systemd does not move it.
+// timedWindow is a Window plus its expiry as an absolute CLOCK_MONOTONIC time. That time is computed once, before
+// talking to systemd, so that slow calls cannot push the expiry back.
 type timedWindow struct {
 	Window
 	end time.Duration
@@ -125,10 +128,11 @@ type command struct {
 	IgnoreFailure bool
 }
 
-// commands returns the commands that run when an expiry timer fires, in two passes. The first pass removes the sudo
-// rules and groups, and kills the unit. It ignores failures, so that a file that cannot be removed does not prevent the
-// kill. The second pass repeats and completes the cleanup, and must succeed, or systemd runs everything again. Every
-// command is safe to repeat.
+// commands returns the commands that run when an expiry timer fires, in two passes. Every command is safe to repeat.
+//
+// The first pass removes the sudo rules and groups, so that nothing new can start, and then kills the unit. It ignores
+// failures, so that a file that cannot be removed does not prevent the kill. The second pass repeats and completes the
+// cleanup, and must succeed, or systemd runs everything again.
 func (s Systemd) commands(w Window) []command {
 	remove := append([]string{s.Rm, "-f", "--"}, w.RemoveFiles...)
 	// systemctl kill signals all of the unit's processes by default. We omit the explicit option, because it was
@@ -171,8 +175,9 @@ func (s Systemd) serviceProperties(t timer, w Window) []sd.Property {
 	return properties
 }
 
-// checkTimer reads back that the timer waits for the right moment by both clocks and starts the right service. A
-// timer that an older agent started fails this check, and is replaced.
+// checkTimer reads a timer's settings from systemd. It checks that the timer fires on time by both the wall clock and
+// the monotonic clock, and that it starts the right cleanup service. A timer that an older version of the agent set up
+// differently fails this check, and is then replaced.
 func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWindow) error {
 	timer := t.unit(w.Stem)
 	service := t.service(w.Stem)

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/pam/system/filewatch"
 )
 
-// Window is what a grant's unit and timers are made from.
+// Window holds the parameters for a grant's systemd unit and expiry timers.
 type Window struct {
 	Stem         broker.Stem
 	Until        statement.Time // the expiry time, for the timers' wall-clock trigger
@@ -40,7 +40,7 @@ type Window struct {
 // daemon-reexec.
 type Systemd struct {
 	Hierarchies []system.Hierarchy
-	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
+	Monotonic   func() time.Duration // reads CLOCK_MONOTONIC, the clock that systemd's monotonic timers use
 	Watch       *filewatch.Watch     // detects stopped units for MayHaveChanged; may be nil
 
 	Sleep, Systemctl, Rm string // the absolute paths of these programs
@@ -77,8 +77,8 @@ func property(name string, value any) sd.Property {
 
 func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 
-// Open starts the grant's unit and timers, unless they are already active. It then reads their settings back from
-// systemd, and returns the unit's cgroup only if they are correct.
+// Open starts the grant's unit and timers. It keeps a unit that is already active, but replaces a timer whose settings
+// are wrong. It reads all their settings back from systemd, and returns the unit's cgroup only if they are correct.
 //
 // One timeout covers the whole call, because the agent cannot end other grants while it waits. After a timeout, the
 // next call does only the remaining steps.
@@ -107,9 +107,9 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 		return err
 	}
 
-	// If the grant had a unit before, stop what is left of that unit's timers, for two reasons. The last timer's
-	// service refers to the old unit through Conflicts=, which keeps the unit's name in use. And a cleanup service that
-	// is still retrying would kill the new unit.
+	// The grant may have had an earlier unit, whose timers and cleanup services must be stopped first. A cleanup
+	// service that is still retrying would kill the new unit. Also, the "-last" timer's service names the old unit in
+	// Conflicts=, which keeps systemd from freeing that name for the new unit.
 	if state == "inactive" || state == "failed" {
 		err := stopIfActive(ctx, c, lastTimer.unit(w.Stem), lastTimer.service(w.Stem), firstTimer.service(w.Stem))
 		if err != nil {
@@ -123,15 +123,16 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 	return start(ctx, c, w.Stem.Unit(), append(s.backstopProperties(w.Stem),
 		property("Description", "pim-ssh grant "+string(w.Stem.Grant())),
 		property("Type", "exec"),
-		// An empty list means Delegate=yes without controllers. Delegating controllers would turn on accounting for all
-		// other services too.
+		// Delegate the unit's cgroup to us, like Delegate=yes, but with no resource controllers. Enabling controllers
+		// here would turn on resource accounting for all other services too.
 		property("DelegateControllers", []string{}),
 		property("KillMode", "control-group"),
 		// Use SIGKILL rather than SIGTERM. systemd keeps sending the signal until it finds no new process, so processes
 		// that ignore SIGTERM and keep forking could keep PID 1 busy indefinitely.
 		property("KillSignal", int32(unix.SIGKILL)),
 		property("TimeoutStopUSec", micro(time.Second)),
-		// RuntimeMaxUSec cannot be changed while the unit runs, so it allows for the longest extension.
+		// RuntimeMaxUSec cannot be changed once the unit runs, so set it to the longest that extensions could make the
+		// grant last.
 		property("RuntimeMaxUSec", micro(w.MaxLife+secondDelay.Std())),
 		property("OOMPolicy", "continue"), // an OOM kill must not end the other sessions
 		property("IgnoreOnIsolate", true),

@@ -22,10 +22,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Two scripts end a membership, using only the system's sh, grep and id. They are written to /run, because systemd's
-// timers must be able to run them even after our package is removed. They are files rather than arguments, because
-// systemd 252 garbles `;` and `$` when it reads an argument back. A newer build's scripts must accept the arguments of
-// timers that an older build started. Each script exits 0 only when its work is done, and is run again otherwise.
+// These two scripts end a group membership: one removes the account from the groups, and the other kills the processes
+// that still have them. Each exits with 0 only when its work is done, and is run again otherwise.
+//
+// systemd's timers must be able to run them even after our package is removed. So they are written to /run, and use
+// only the system's sh, grep and id. They cannot be passed inline, because systemd 252 garbles `;` and `$` when it
+// reads an argument back.
+//
+// After an upgrade, existing timers run the new scripts, so the scripts must keep accepting the arguments of older
+// builds.
 var (
 	//go:embed leave.sh
 	removeScript []byte

@@ -23,10 +23,12 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A grant adds only the user's own account to Unix groups. It never adds a role's accounts, because those are shared
-// with users who did not request the group. The membership is a file for systemd's userdb. A session that starts while
-// that file exists belongs to every grant that gives the group, and ends with the first of them. When the membership
-// ends, every process that still has the group is killed, even outside the grant's unit (end.go).
+// A grant adds only the user's personal account to Unix groups. It never adds an account that a role names, because
+// that is shared with users who did not request the group.
+//
+// The account becomes a member through a file in /run/userdb. A session that starts while that file exists is tied to
+// every grant that gives the group, and ends as soon as one of them ends. When the membership ends, every process that
+// still has the group is killed, even outside the grant's unit (end.go).
 
 // Membership is the groups that a grant gives to one account on this host. The zero Membership gives none.
 type Membership struct {
@@ -115,7 +117,8 @@ func (n NameService) groupsOf(ctx context.Context, account statement.Account) ([
 	return gids, nil
 }
 
-// check returns an error if a userdb file would have no effect, or would still have one after it is removed.
+// check verifies that files in /run/userdb can control group memberships on this host. It fails if nsswitch.conf would
+// ignore them, or if nscd would keep a membership cached after its file is removed.
 func (n NameService) check() error {
 	if _, err := os.Lstat(n.Cache); !errors.Is(err, fs.ErrNotExist) {
 		return errors.New("nscd would cache a group membership after its grant has ended; run: systemctl disable --now nscd")
@@ -219,9 +222,12 @@ func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name pol
 // MembersDir, in the run directory, has a file ACCOUNT/GROUP/GRANT for each membership.
 const MembersDir = "members"
 
-// grantsDir returns the directory that has a file for each grant that adds the account to the group. While its parent
-// directory exists, the PAM module asks the agent about the account's sessions. So the directory must be created before
-// the userdb file, and removed after that file.
+// grantsDir returns the directory members/ACCOUNT/GROUP, which has a file for each grant that adds the account to the
+// group.
+//
+// The existence of members/ACCOUNT makes the PAM module ask the agent about the account's sessions. That must happen
+// for as long as the account is in the group. So create this directory before the file in /run/userdb, and remove it
+// after that file.
 func (r *Memberships) grantsDir(account statement.Account, group policy.UnixGroup) string {
 	return filepath.Join(r.RunDir, MembersDir, string(account), string(group))
 }

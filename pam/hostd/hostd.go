@@ -16,7 +16,8 @@ import (
 	"pim-ssh/pam/uplink/follow"
 )
 
-// Config says what each part needs from the machine. New sets the fields that refer to the ledger or to another part.
+// Config holds the configuration of each component of the daemon. Callers leave out the fields that refer to the ledger
+// or to another component, because New fills those in.
 type Config struct {
 	Sealer   sealing.Config
 	Reporter report.Config
@@ -76,8 +77,8 @@ func New(ctx context.Context, l *ledger.Ledger, c Config) (*Daemon, error) {
 	return &Daemon{sealer, reporter, follower, a, health.New(c.Monitor)}, nil
 }
 
-// Run answers on the sockets until ctx ends. Meanwhile it runs the tasks, and all parts except the Follower: the caller
-// decides when the host is connected to brokers.
+// Run runs the daemon's components and the given tasks, and answers queries on the sockets, until ctx ends. It does not
+// run d.Follower, which connects to the brokers; the caller decides when to do that.
 func (d *Daemon) Run(ctx context.Context, sockets agent.Sockets, tasks ...func(context.Context)) error {
 	// The Reporter and the Sealer (which stores session recordings) get their own context. They stop only after the
 	// agent has, so that they still handle the agent's last events.

@@ -13,7 +13,8 @@ type Authenticator struct {
 	id  webauthn.AuthenticatorID
 }
 
-// Authenticator gives the tab an empty authenticator that keeps discoverable passkeys and verifies its user.
+// Authenticator adds a virtual WebAuthn authenticator to the tab. The authenticator starts empty, can store
+// discoverable passkeys, and always reports that it has verified the user.
 func (tab *Tab) Authenticator() *Authenticator {
 	tab.t.Helper()
 	call(tab, webauthn.Enable, webauthn.EnableParams{})

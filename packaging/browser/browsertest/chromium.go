@@ -29,11 +29,11 @@ type Browser struct {
 	newTab func(...chromedp.ContextOption) (context.Context, context.CancelFunc)
 }
 
-// A Name resolves, in one browser, to an address with or without a port.
+// A Name is a DNS override for one browser, which then resolves Host to Address. Address may include a port.
 type Name struct{ Host, Address string }
 
-// Start runs Chromium until the test ends. Names under .test and .localhost resolve to 127.0.0.1, those given to
-// their addresses, and all others to nothing. Any TLS certificate is accepted.
+// Start runs Chromium until the test ends. The browser resolves each of the given names to its Address, and host names
+// under .test and .localhost to 127.0.0.1. No other name resolves. Any TLS certificate is accepted.
 func Start(t testing.TB, names ...Name) *Browser {
 	t.Helper()
 	return start(t, names)

@@ -15,7 +15,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A Passkey is made outside the browser, so that a policy can list it before any page runs.
+// A Passkey is a WebAuthn key pair for a test. It is generated outside the browser, so that the test can put the public
+// key in the policy before it opens any web page.
 type Passkey struct {
 	Key     statement.Key
 	private []byte

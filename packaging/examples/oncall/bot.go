@@ -90,7 +90,8 @@ func (b bot) checkRoles(ctx context.Context) {
 
 const unreadableSchedule = "cannot read the schedule of %s, so its requests wait: %v"
 
-// logSchedules shows mistakes in the configuration before anyone needs an approval.
+// logSchedules logs who is on call for each role. That reveals mistakes in the configuration before anyone needs an
+// approval.
 func (b bot) logSchedules(ctx context.Context) {
 	for role, schedule := range b.schedules {
 		if shifts, err := schedule.read(ctx); err != nil {
@@ -135,8 +136,10 @@ func (b bot) checkInbox(ctx context.Context) {
 	}
 }
 
-// decide approves a request if it can, and logs each outcome once. It does not approve the same request again, even if
-// its approval expires, until someone else's approval changes r.Needs.
+// decide approves a request if it can, and logs the outcome unless it is the same as last time.
+//
+// It normally approves a request only once, even if that approval expires. It tries again only if the list of missing
+// approvals (r.Needs) has changed, as when someone else has approved.
 func (b bot) decide(ctx context.Context, r request, shifts []shift, now time.Time) {
 	key := r.ID + string(r.Needs)
 	outcome := "approved " + r.Role + " for " + r.User

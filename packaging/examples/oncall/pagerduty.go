@@ -20,7 +20,7 @@ import (
 type pagerDuty struct {
 	URL       string            `json:"url"`
 	TokenFile string            `json:"token_file"`
-	Users     map[string]string `json:"users"` // pim-ssh users, by their exact email address in PagerDuty
+	Users     map[string]string `json:"users"` // maps each exact email address in PagerDuty to a pim-ssh user name
 
 	limitedUntil time.Time
 }
@@ -39,7 +39,7 @@ type onCallPage struct {
 	} `json:"oncalls"`
 }
 
-// schedule returns who is on call at some levels of an escalation policy.
+// schedule returns a function that asks PagerDuty who is on call at the given levels of an escalation policy.
 func (p *pagerDuty) schedule(policy string, levels []int) schedule {
 	return func(ctx context.Context) ([]shift, error) {
 		var shifts []shift

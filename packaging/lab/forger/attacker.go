@@ -23,7 +23,7 @@ func (a Attacker) must(err error) {
 	}
 }
 
-// SignAs signs a body with any key, whoever the body names.
+// SignAs signs the message b with signer, even if that key does not belong to the user whom the message names.
 func (a Attacker) SignAs(b statement.Body, signer ssh.Signer) statement.Proof {
 	a.T.Helper()
 	proof, err := statement.Sign(b, signer)
@@ -40,7 +40,7 @@ func (a Attacker) AskAs(p statement.Person, signer ssh.Signer, role statement.Ro
 	return a.SignAs(body, signer)
 }
 
-// ApproveAs is Approve, signed by another key.
+// ApproveAs returns an approval of the request in user p's name, but signs it with signer instead of p's key.
 func (a Attacker) ApproveAs(p statement.Person, signer ssh.Signer, request statement.Proof) statement.Proof {
 	a.T.Helper()
 	return a.SignAs(statement.Decision{Head: a.Head(statement.KindDecision, p), Request: request.Hash(),

@@ -37,7 +37,7 @@ type Broker struct {
 	frozen   bool                        // if set, no heartbeats are sent
 	override http.HandlerFunc            // answers every call, when set
 	conns    map[net.Conn]http.ConnState // connections to close
-	pipeTo   string                      // see PipeTo
+	pipeTo   string                      // where the tunnel to an identity provider is redirected; see PipeTo
 }
 
 // beatEvery is the heartbeat interval. It is shorter than a real broker's, so that tests need not wait.
@@ -212,7 +212,7 @@ func (b *Broker) Show(d broker.Dossier) { b.sendFrame(api.Frame{Dossier: &d}, tr
 // ShowPolicy sends a policy revision to every host, now and in new streams.
 func (b *Broker) ShowPolicy(p statement.Proof) { b.sendFrame(api.Frame{Policy: &p}, true) }
 
-// End sends the end of a request's grant.
+// End tells the connected hosts that the grant in d has ended.
 func (b *Broker) End(d broker.Dossier, how broker.EndedHow) {
 	b.sendFrame(api.Frame{Ended: &api.EndedFrame{Request: d.Request.Hash(), How: how, At: brokertest.Now()}}, false)
 }
@@ -236,7 +236,8 @@ func (b *Broker) send(bytes []byte) {
 	}
 }
 
-// Freeze stops the heartbeats, or resumes them with a clock that is wrong by skew.
+// Freeze stops the heartbeats if frozen is true, and otherwise resumes them. skew is added to the time in later
+// heartbeats, to simulate a wrong clock.
 func (b *Broker) Freeze(frozen bool, skew statement.Seconds) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -48,7 +48,7 @@ type Front struct {
 	listed   []api.Recording
 }
 
-// Serve runs the front on a listener until the test ends. Call Show first.
+// Serve runs the proxy on a listener until the test ends. Call Show first, to set the audit log that it serves.
 func (f *Front) Serve(t testing.TB, l net.Listener, identity ed25519.PrivateKey, dialBroker func(context.Context) (net.Conn, error)) {
 	t.Helper()
 	own, err := api.SelfSigned(rand.Reader, identity)

@@ -11,8 +11,9 @@ import (
 // loginTime is how long a login may take, refused or not.
 const loginTime = time.Minute
 
-// Login logs in over a connection to some sshd and runs `id`. It offers keys in the given order, also certificates that
-// OpenSSH's client refuses to offer. It returns the output, and an error when the login was refused.
+// Login logs in to the sshd at the other end of conn, runs `id` and returns the output. It returns an error if the
+// login is refused. It offers the keys in the given order, including certificates that OpenSSH's client would not
+// offer.
 func Login(conn net.Conn, account string, offers ...ssh.Signer) (string, error) {
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(loginTime)); err != nil {
@@ -21,7 +22,7 @@ func Login(conn net.Conn, account string, offers ...ssh.Signer) (string, error) 
 
 	transport, channels, requests, err := ssh.NewClientConn(conn, "", &ssh.ClientConfig{
 		User: account, Auth: []ssh.AuthMethod{ssh.PublicKeys(offers...)},
-		HostKeyCallback: ssh.InsecureIgnoreHostKey(), // an attacker does not mind whose machine it is
+		HostKeyCallback: ssh.InsecureIgnoreHostKey(), // the simulated attacker has no need to authenticate the host
 	})
 	if err != nil {
 		return "", err

@@ -11,11 +11,12 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// SecurityKey is a new security key in software, which reports touch and verification.
+// SecurityKey returns a new simulated FIDO security key. Its signatures say that the user touched the key and was
+// verified.
 func SecurityKey() signtest.SecurityKey { return signtest.SecurityEd25519(brokertest.Nonce()) }
 
-// SignWithKeyFlags signs a body with a security key and the flags that it reports, also without a touch, which
-// statement.Sign refuses.
+// SignWithKeyFlags signs the message b with a security key. Unlike statement.Sign, it accepts whatever flags the key
+// sets in the signature, even if they say that the key was not touched.
 func (a Attacker) SignWithKeyFlags(b statement.Body, key signtest.SecurityKey) statement.Proof {
 	a.T.Helper()
 	payload, err := statement.Encode(b)

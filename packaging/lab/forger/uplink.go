@@ -25,7 +25,7 @@ type Uplink struct {
 	session  net.Conn // the agent's latest session connection
 	identity ed25519.PublicKey
 	watches  int
-	instead  func(io.Writer) // writes each stream, when set
+	instead  func(io.Writer) // if set, writes raw bytes to each stream instead of the usual frames
 }
 
 // ServeUplink runs a hostile uplink on a listener until the test ends.
@@ -120,7 +120,7 @@ func (u *Uplink) Watches() int {
 	return u.watches
 }
 
-// AskToSign asks the agent to sign bytes with the host's identity, whose public key it returns too.
+// AskToSign asks the agent to sign data with the host's identity key. It returns the public key and the signature.
 func (u *Uplink) AskToSign(data []byte) (identity ed25519.PublicKey, signature []byte, err error) {
 	u.mu.Lock()
 	session := u.session

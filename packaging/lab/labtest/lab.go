@@ -26,8 +26,8 @@ type Lab struct {
 
 var count atomic.Int32
 
-// Up boots a lab of its own, as `lab up FLAGS…` does ("--bare", "--brokers", "0" …), and takes it down when the test
-// ends; also when the test binary is killed or panics. The test stops when the lab does not come up.
+// Up boots a new lab for one test, and stops the test if that fails. The flags are passed to `lab up`, for example
+// "--brokers", "0". The lab is taken down when the test ends, even if the test binary is killed or panics.
 func Up(t testing.TB, flags ...string) *Lab {
 	t.Helper()
 	l, letGo := boot(t, flags)
@@ -35,7 +35,8 @@ func Up(t testing.TB, flags ...string) *Lab {
 	return l
 }
 
-// UpFrom is Up with the lab program and the packages of another source tree, such as that of an earlier release.
+// UpFrom is like Up, but takes the lab program and the pim-ssh packages from the source tree at source, such as that of
+// an earlier release.
 func UpFrom(t testing.TB, source string, flags ...string) *Lab {
 	t.Helper()
 	l := newLab()
@@ -107,7 +108,8 @@ var packaged = sync.OnceValue(func() error {
 // Name is the lab's name in the variable LAB. With it another process can use the same machines.
 func (l *Lab) Name() string { return l.name }
 
-// guard starts a process that takes the lab down when ours ends: it reads a pipe whose other end only we hold.
+// guard starts a process that takes the lab down when the test process exits. The guard notices the exit as EOF on a
+// pipe, whose write end only the test process holds.
 func (l *Lab) guard(t testing.TB) (letGo func()) {
 	t.Helper()
 	theirs, ours, err := os.Pipe()
@@ -167,8 +169,9 @@ func (l *Lab) PowerOff(t testing.TB, machine string) {
 // Start undoes Kill, KillMachine and PowerOff, and returns when the machine is up.
 func (l *Lab) Start(t testing.TB, machine string) { t.Helper(); l.Do(t, "start", machine) }
 
-// AwaitSSHD waits until a machine's sshd answers after a reload: systemctl returns before it listens again. It takes
-// two banners in a row, because sshd may accept one more connection before it sees the signal.
+// AwaitSSHD waits until a machine's sshd answers after a reload, because systemctl returns before sshd is listening
+// again. It requires two successful connections in a row, because sshd may accept one last connection before it handles
+// the reload signal.
 func (l *Lab) AwaitSSHD(t testing.TB, machine string) {
 	t.Helper()
 	const banner = "read -t 10 </dev/tcp/127.0.0.1/22"
@@ -218,8 +221,9 @@ func (l *Lab) Journal(t testing.TB, machine, unit string) string {
 	return l.Exec(t, machine, "journalctl", "-q", "-o", "cat", "--no-pager", "-u", unit).Want(t, 0).Out
 }
 
-// Tree is the path of a machine's root directory from outside, also while it is off. File systems that are mounted
-// inside (/run, /tmp, /proc) are not there, and absolute links lead to this machine's files.
+// Tree returns the path at which the test can access a lab machine's root directory, even while the machine is off.
+// File systems that the machine mounts (/run, /tmp, /proc) are not visible there. Absolute symlinks resolve to files of
+// the computer that runs the test.
 func (l *Lab) Tree(t testing.TB, machine string) string {
 	t.Helper()
 	holder, err := os.ReadFile(filepath.Join("/run/pim-lab", l.name, "holder"))
@@ -230,7 +234,8 @@ func (l *Lab) Tree(t testing.TB, machine string) string {
 		"root")
 }
 
-// Command is the lab program with these arguments, for a test that needs its pipes.
+// Command returns an exec.Cmd that runs the lab program with args. It is for tests that need to connect the command's
+// stdin or stdout themselves.
 func (l *Lab) Command(args ...string) *exec.Cmd {
 	cmd := exec.Command(program(), args...)
 	cmd.Env = append(os.Environ(), "LAB="+l.name)
@@ -265,7 +270,7 @@ func (l *Lab) Explain(t testing.TB, machine string) {
 	t.Logf("%s, the last of its journal:\n%s%s", machine, last.Out, last.Err)
 }
 
-// program is packaging/lab/lab of the module that is tested.
+// program returns the path of the script packaging/lab/lab in the source tree under test.
 func program() string {
 	top, _ := testcache.Top() // If Top fails, the path is wrong, and the error from running it shows that path.
 	return filepath.Join(top, "packaging", "lab", "lab")

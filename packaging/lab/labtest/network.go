@@ -30,7 +30,7 @@ func (l *Lab) Inside(t testing.TB, do func() error) {
 	}
 }
 
-// holder is the path of the network's namespace.
+// holder returns the path in /proc of the lab's network namespace.
 func (l *Lab) holder() (string, error) {
 	pid, err := os.ReadFile(filepath.Join("/run/pim-lab", l.name, "holder"))
 	return filepath.Join("/proc", strings.TrimSpace(string(pid)), "ns/net"), err

@@ -45,7 +45,8 @@ func (r Result) Refused(t testing.TB) Result {
 	return r
 }
 
-// run runs the lab program to its end. The test stops when it takes longer than timeoutOf.
+// run runs the lab program and waits for it to exit. It stops the test if the program exceeds its time limit (see
+// timeoutOf).
 func (l *Lab) run(t testing.TB, input string, args []string) Result {
 	t.Helper()
 	cmd := l.Command(args...)
@@ -82,8 +83,8 @@ func codeOf(err error) int {
 
 // endGroup kills a command with everything that it started.
 func endGroup(cmd *exec.Cmd) {
-	// Kill nothing if the command has finished and its pid is in use again. Labs cycle through all pids within minutes,
-	// so the process group with that number may now belong to another test.
+	// If the command has finished and a new process has its pid, kill nothing: the process group with that number may
+	// now belong to another test. Labs start so many processes that pids are reused within minutes.
 	hasFinished := errors.Is(cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone)
 	if hasFinished && syscall.Kill(cmd.Process.Pid, 0) == nil {
 		return

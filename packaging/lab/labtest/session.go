@@ -29,7 +29,8 @@ func (l *Lab) Begin(t testing.TB, person string, command ...string) *Session {
 	return l.BeginLab(t, append([]string{"as", person, "-t", "--"}, command...)...)
 }
 
-// BeginLab starts the lab program with args ("as", "alice", "--", …): without "-t" there is no terminal.
+// BeginLab starts the lab program in the background, with args such as "as", "alice", "--", "id". The command gets a
+// terminal only if args include "-t".
 func (l *Lab) BeginLab(t testing.TB, args ...string) *Session {
 	t.Helper()
 	s := &Session{cmd: l.Command(args...), done: make(chan struct{})}
@@ -92,8 +93,8 @@ func (s *Session) Ended() bool {
 	}
 }
 
-// Wait waits for the command's own end, and stops the test when it does not come in time. Result.Out holds both
-// streams.
+// Wait waits for the command to exit by itself, and stops the test if that takes too long. Result.Out holds both stdout
+// and stderr.
 func (s *Session) Wait(t testing.TB, within time.Duration) Result {
 	t.Helper()
 	select {

@@ -15,7 +15,7 @@ type Common struct {
 	letGo func()
 }
 
-// Up returns the lab, which the first call boots as `lab up FLAGS…` does.
+// Up returns the shared lab. The first call boots it, passing the flags to `lab up`.
 func (c *Common) Up(t testing.TB, flags ...string) *Lab {
 	t.Helper()
 	c.once.Do(func() {
@@ -27,7 +27,8 @@ func (c *Common) Up(t testing.TB, flags ...string) *Lab {
 	return c.lab
 }
 
-// Renew boots a machine with an unused disk: the one that Keep saved, or a new one for "--new" or "--bare".
+// Renew resets a machine's disk to the state that Keep saved, and boots the machine. With the flag "--new" or "--bare",
+// the machine gets a new disk instead.
 func (l *Lab) Renew(t testing.TB, machine string, from ...string) {
 	t.Helper()
 	l.leave(machine)

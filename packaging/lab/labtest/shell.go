@@ -21,7 +21,8 @@ type shells struct {
 	idle map[string][]*shell
 }
 
-// shell is a bash on a machine that reads commands, and prints mark after each one's output.
+// shell is a long-running bash process on a lab machine, to which we send commands. After each command it prints the
+// string in the mark field, to show where the output ends.
 type shell struct {
 	cmd      *exec.Cmd
 	in       io.WriteCloser
@@ -149,7 +150,8 @@ func until(r *bufio.Reader, mark string) (before, behind string, err error) {
 	}
 }
 
-// inShell runs a command in an open root shell on a machine. The test stops when it takes longer than timeoutOf.
+// inShell runs a command in one of the open root shells on a machine. It stops the test if the command exceeds its time
+// limit (see timeoutOf).
 func (l *Lab) inShell(t testing.TB, machine, command string, args []string) Result {
 	t.Helper()
 	s := l.take(machine)
@@ -182,7 +184,8 @@ func quoted(words []string) string {
 	return strings.Join(all, " ")
 }
 
-// as is a bash line that runs a command as an account, like `lab exec --as`. In env, $uid is the account's number.
+// as returns a bash command line that runs command as the given account, like `lab exec --as`. env holds NAME=VALUE
+// pairs, in which $uid expands to the account's uid.
 func as(account string, env string, command []string) string {
 	return fmt.Sprintf(`: ${uids[%[1]s]:=$(id -u %[1]s)} ${gids[%[1]s]:=$(id -g %[1]s)}; uid=${uids[%[1]s]}
 (cd ~%[1]s 2>/dev/null || cd /; exec setpriv --reuid=$uid --regid=${gids[%[1]s]} --init-groups --inh-caps=-all --reset-env env LANG=C.UTF-8 %[2]s %[3]s)`,

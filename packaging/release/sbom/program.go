@@ -53,7 +53,8 @@ func (p *program) addProperty(name, value string) {
 	p.Properties = append(p.Properties, property{"pim-ssh:" + name, value})
 }
 
-// addELF adds the libraries that the host must supply, and the C compiler's version, which a rebuild needs.
+// addELF records two facts from an ELF binary: the shared libraries that the host must supply, and the C compiler's
+// version, which is needed to reproduce the build.
 func (p *program) addELF(content []byte) (platform string, err error) {
 	file, err := elf.NewFile(bytes.NewReader(content))
 	if err != nil {

@@ -77,8 +77,8 @@ func (a *Agent) TakeBeat() error {
 	return stream.Take(watch.Frame{Beat: a.Snapshot().Now()})
 }
 
-// Run runs an agent until the test ends or calls stop. It returns the directory of pam.sock and principals.sock, which
-// every account may search.
+// Run runs an agent until the test ends or calls stop. It returns the directory that contains pam.sock and
+// principals.sock. All accounts can enter that directory.
 func Run(m *hosttest.Machine, a *Agent) (socketDir string, stop func()) {
 	m.T.Helper()
 	dir, err := os.MkdirTemp("", "pim") // the path of a socket must be short

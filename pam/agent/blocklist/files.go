@@ -19,8 +19,10 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// listName is the name of the list in StateDir and in RunDir. The PAM module reads both: the copy in /run can be
-// written while the disk is full. A line is "TYPE BASE64 PERSON REVISION CREATED". Without blocks there is no file.
+// listName is the name of the file that lists the blocked keys. There are two copies, in StateDir and in RunDir,
+// because /run can still be written when the disk is full. The PAM module reads both.
+//
+// Each line has the form "TYPE BASE64 PERSON REVISION CREATED". If no key is blocked, the file does not exist.
 const listName = "blocked-keys"
 
 // listFile is one copy of the list.
@@ -31,8 +33,11 @@ type listFile struct {
 	failed  bool        // the last write failed
 }
 
-// Open reads both copies of the list. A key is blocked if either copy has it. Open cannot fail: lost keys are reported
-// as a finding until a broker sends them again. The caller must call Sync next.
+// Open loads the blocked keys from the files in StateDir and RunDir. A key is blocked if either file lists it. The
+// caller must call Sync next.
+//
+// Open cannot fail. If keys have gone missing from the files, that is reported as a finding until a broker sends them
+// again.
 func Open(c Config) *List {
 	l := &List{config: c, blocked: map[statement.Key]block{}, changes: 1, notLifted: map[statement.Key]error{},
 		named: map[statement.Key]bool{}, forgotten: map[statement.Key]bool{},
@@ -110,12 +115,12 @@ func (l *List) Sync(doc *policy.Document) {
 	l.dropUnblockable(doc)
 	enforcing := l.config.IsEnforcing()
 	fresh := l.takePending(enforcing)
-	// Record the existing logins now, and again after writing the lists. This first call covers the case that the agent
-	// dies before the second.
+	// Record which logins exist, because a newly blocked key may have opened any of them. This is done again after the
+	// files are written. Doing it now as well covers the case that the agent dies in between.
 	errs := []error{l.noteLogins(fresh, enforcing)}
 
-	// hadGap ends up true if both copies of the list were modified or unwritable since the last call. Any blocked key
-	// may then have logged in.
+	// hadGap ends up true if, since the last Sync, each of the two files was modified by someone else or could not be
+	// written. The PAM module may then have had no correct list, so any blocked key may have logged in.
 	hadGap := true
 	for i, f := range l.files {
 		hadFailed := f.failed
@@ -152,8 +157,8 @@ func (l *List) Sync(doc *policy.Document) {
 // that the PAM module need not read the copy on a disk that may hang.
 const currentName = listName + "-current"
 
-// markRunListCurrent creates or removes the currentName file. Without it the module reads both lists, so errors do not
-// matter.
+// markRunListCurrent creates or removes the marker file that says the list in RunDir is up to date. It ignores errors:
+// if the marker is missing, the PAM module just reads the list on disk too.
 func (l *List) markRunListCurrent(isCurrent bool) {
 	path := filepath.Join(l.config.RunDir, currentName)
 	if _, err := os.Lstat(path); isCurrent && err != nil {

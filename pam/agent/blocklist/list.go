@@ -18,11 +18,11 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Config is what a list needs of the host.
+// Config holds the paths and dependencies of a List.
 type Config struct {
 	StateDir    string // /var/lib/pim-ssh
 	RunDir      string // /run/pim-ssh
-	CountFile   string // in the state directory: how many keys are blocked, so that a lost list is noticed after a reboot
+	CountFile   string // a file in the state directory with the number of blocked keys, which reveals a lost list after a reboot
 	Hierarchies []system.Hierarchy
 	IsEnforcing func() bool
 	Clock       clock.Clock
@@ -39,9 +39,9 @@ type List struct {
 	syncing sync.Mutex
 	files   []*listFile
 	count   int            // the number that is saved in CountFile
-	disk    storage.Waiter // limits how long operations on the files in StateDir are waited for
+	disk    storage.Waiter // puts a timeout on file operations in StateDir, in case the disk hangs
 
-	mu         sync.Mutex // guards the fields below; locked after syncing
+	mu         sync.Mutex // guards the fields below; to hold both mutexes, lock l.syncing first
 	blocked    map[statement.Key]block
 	changes    uint64 // counts changes to the set of blocked keys, to detect outdated files
 	logins     earlierLogins
@@ -54,16 +54,17 @@ type List struct {
 	repairedAt time.Duration           // boottime of the last repair
 }
 
-// block is what a host keeps of the newest verified block of a key.
+// block describes a blocked key: whose key it is, and how recent the latest verified message that blocked it is.
 type block struct {
 	of    statement.Person
 	order broker.BlockOrder
 }
 
-// Take verifies and applies a signed message that blocks or unblocks a key. Sync then writes the change.
+// Take verifies a signed message that blocks or unblocks a key, and applies it in memory. The next Sync writes the
+// change to disk.
 //
-// A valid block is always applied, even an old one, because brokers have other ways to take access away anyway. An
-// unblock is applied only if it is newer than the newest block that this host knows.
+// An unblock is applied only if it is newer than the key's latest block. A valid block is applied however old it is.
+// Replaying an old block gains a broker nothing, because it has other ways to take access away.
 func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) error {
 	b, signer, err := broker.CheckBlockOnHost(chain, p, key)
 
@@ -89,9 +90,10 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 
 	delete(l.notLifted, key)
 	order := broker.OrderOf(b)
-	// Cap the block's policy revision at this host's current revision. Otherwise a signer could name a huge revision,
-	// and no unblock would ever count as newer. If this host is merely behind, the cap is temporary: Digest differs
-	// from the brokers' digest, so they send the block again once this host has caught up.
+	// Blocks and unblocks are ordered by the policy revision that they name. A block that names a huge revision could
+	// never be undone, so cap the number at this host's current revision. If the host is merely behind, that corrects
+	// itself: the capped number makes Digest differ from the brokers' digest, so they send the block again once the
+	// host has caught up.
 	order.Revision = min(order.Revision, chain.Ref().Revision)
 	if !isBlocked || order.After(known.order) {
 		l.blocked[key] = block{b.Of, order}
@@ -128,9 +130,9 @@ func (l *List) remove(key statement.Key) {
 	l.changes++
 }
 
-// Complete is called when a broker has finished sending the key blocks that this host lacked. If the argument is true,
-// the broker sent its full list. Any key that is blocked here but was not on that list stays blocked, and is reported
-// as a finding.
+// Complete is called when a broker has finished sending blocked keys. The "all" argument says that it sent its full
+// list, and not just updates. In that case, a key that is blocked on this host but was not sent is reported as a
+// finding. The key stays blocked.
 func (l *List) Complete(all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -208,7 +210,8 @@ func (l *List) Findings() []finding.Finding {
 }
 
 // earlierDeploymentHint is the advice for a key that was blocked before the host moved to a new deployment with
-// `pim-hostd join --replace`. Root may have to remove such a block by hand. The new deployment may not list the key,
-// and its unblocks look older than the block, because its revisions start at 1 again. The hint refers to the manual,
-// because the command is too long for a finding.
+// `pim-hostd join --replace`. The new deployment may be unable to unblock that key, for two reasons. Its policy may not
+// list the key. And its revision numbers start at 1 again, so its unblocks look older than the block.
+//
+// Root must then remove the block by hand. The command is too long for a finding, so the hint refers to the manual.
 const earlierDeploymentHint = "; if an earlier deployment blocked it, root removes the block: see block_forgotten in findings.md"

@@ -18,17 +18,20 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Someone with a stolen key may have logged in to its owner's account before the key was blocked. That login looks like
-// the owner's, and processes of one account can control each other. So the account cannot use sudo while it has any
-// process from before the block. The agent does not kill those processes, but the owner can do so without privileges.
+// A thief may have used a stolen key to log in to the victim's account before the key was blocked. We cannot tell that
+// login from the victim's own. The thief could also take control of the victim's later logins, because they run as the
+// same account. So the account cannot use sudo while it has any process from before the block. The agent does not kill
+// those processes, but the user can do so without privileges.
 
-// loginsName is the file in RunDir that keeps earlierLogins for the next agent. A reboot ends all logins.
+// loginsName is the file in RunDir in which earlierLogins is saved across restarts of the agent. It need not survive a
+// reboot, which ends all logins.
 const loginsName = "blocked-logins.json"
 
-// earlierLogins says which logins a blocked key may have opened.
+// earlierLogins records which logins existed when each key was blocked. Any of them may have been opened with that key.
 type earlierLogins struct {
-	Moments  []moment `json:"moments"`  // when each blocked key stopped working here; a key is in at most one entry
-	Observed bool     `json:"observed"` // the host was in observe mode at the last Sync, so blocked keys could still log in
+	// One entry for each time that some keys stopped working on this host; no key is in two entries.
+	Moments  []moment `json:"moments"`
+	Observed bool     `json:"observed"` // true if the last Sync ran in observe mode, in which the host does not refuse blocked keys
 
 	pending []statement.Key // keys that were blocked since the last Sync
 	unsaved bool
@@ -36,9 +39,10 @@ type earlierLogins struct {
 
 // moment records when some keys stopped working on this host, and which logins existed then.
 type moment struct {
-	Keys    []statement.Key   `json:"keys"`
-	Tick    uint64            `json:"tick"`    // boottime, in the unit of the start times of processes
-	Cgroups map[string]uint64 `json:"cgroups"` // inodes of the cgroups of logind's sessions and user managers, by path
+	Keys []statement.Key `json:"keys"`
+	Tick uint64          `json:"tick"` // the time in clock ticks since boot, comparable to process start times in /proc
+	// Maps the cgroup path of each logind session and systemd user manager to the cgroup's inode.
+	Cgroups map[string]uint64 `json:"cgroups"`
 }
 
 func readLogins(c Config) (logins earlierLogins) {
@@ -53,7 +57,9 @@ func readLogins(c Config) (logins earlierLogins) {
 	return logins
 }
 
-// takePending returns the blocked keys that could still log in until now, and clears the pending list.
+// takePending returns the keys that stop working with this Sync, and clears the pending list. Normally those are the
+// keys that were blocked since the last Sync. If the host has just switched from observing to enforcing, they are all
+// blocked keys.
 func (l *List) takePending(enforcing bool) []statement.Key {
 	l.mu.Lock()
 	keys := l.logins.pending
@@ -111,8 +117,9 @@ func (e *earlierLogins) add(now moment) {
 	e.unsaved = true
 }
 
-// loginCgroups lists the cgroups of all logind sessions and systemd user managers. An unprivileged process can move
-// among its account's cgroups in this list, but cannot leave them or create another.
+// loginCgroups returns the cgroups of all logind sessions and systemd user managers, as a map from path to inode. An
+// unprivileged process cannot hide from this list. It can move between its own account's listed cgroups, but cannot
+// leave them or create a new one beside them.
 func loginCgroups(trees []system.Hierarchy) map[string]uint64 {
 	found := map[string]uint64{}
 	for _, tree := range trees {
@@ -159,8 +166,9 @@ func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid ui
 	return "", nil
 }
 
-// newestMoment looks for blocked keys of the user who owns the account. It returns the key that most recently stopped
-// working on this host, and the moment when it did. It ignores passkeys, which cannot log in to hosts.
+// newestMoment checks whether the user who owns the account has a blocked key. If so, it returns the key whose block
+// took effect last on this host, with the time and the logins that were recorded then. It ignores passkeys, which
+// cannot log in to hosts.
 func (l *List) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,7 +187,8 @@ func (l *List) newestMoment(chain policy.Chain, account statement.Account) (mome
 	return moment{}, "", false
 }
 
-// hasRunning reports whether a session or the user manager in a slice still has processes.
+// hasRunning reports whether any login session or user manager that m recorded still has processes. It looks only in
+// the given systemd slice, which is that of one account.
 func (m moment) hasRunning(slice string) bool {
 	for dir, inode := range m.Cgroups {
 		if !strings.Contains(dir, slice) || inodeOf(dir) != inode {
@@ -201,9 +210,11 @@ func isBelow(pid int, slice string) bool {
 // maxAncestors bounds the walk up the process tree, which could loop if pids are reused meanwhile.
 const maxAncestors = 1000
 
-// isBeforeLoginOf reports whether a process's login began after the moment m. It is for logins that logind does not
-// track. As the login's start it uses the start of the nearest ancestor with a different uid, usually sshd. For an
-// orphaned process that ancestor is PID 1, so the result is false.
+// isBeforeLoginOf reports whether m is earlier than the login that the process belongs to. It is for logins that logind
+// does not track.
+//
+// To find when the login began, it walks up to the nearest ancestor with a different uid, usually sshd, and takes that
+// process's start time. For an orphaned process that ancestor is PID 1, so the result is false.
 func (m moment) isBeforeLoginOf(pid int, uid uint32) bool {
 	stat, err := system.ReadStat(pid)
 	for range maxAncestors {

@@ -13,7 +13,8 @@ import (
 // recorder is the name of the program that records sessions.
 const recorder = "pim-record"
 
-// maxProcesses is the size of the largest session that is searched, so that a fork bomb cannot delay the end of a grant.
+// maxProcesses limits the search for daemons: a session with more processes is skipped. Otherwise a fork bomb could
+// slow the search, and so delay the end of a grant.
 const maxProcesses = 1000
 
 // Processes holds the processes of one session, by pid.

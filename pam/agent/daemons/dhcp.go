@@ -14,8 +14,9 @@ import (
 // same executable is also a shell, so listing it would let a shell outlive its grant.
 var dhcpClients = []string{"/usr/sbin/dhclient", "/usr/sbin/dhcpcd"}
 
-// DHCPClient returns the pids of a daemon if it is the system's DHCP client and runs as root, and otherwise nil. dhcpcd
-// consists of several processes, of which only one remains root.
+// DHCPClient checks whether daemon is the system's DHCP client. If so, it returns the pids of all the client's
+// processes, and otherwise nil. At least one of them must run as root. Not all have to, because dhcpcd drops privileges
+// in all its processes but one.
 func (all Processes) DHCPClient(daemon system.Stat) (pids []int) {
 	program := executableOf(daemon.PID)
 	if !slices.Contains(dhcpClients, program) {

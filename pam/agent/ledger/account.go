@@ -11,8 +11,9 @@ import (
 // name from the grant until the agent has checked it. It also removes the Unix groups and sudo rules that would apply
 // to that account.
 
-// withoutClaimedAccount clears the user's account name in a verified grant if the agent must check it first, and keeps
-// the original in g.Claim. A check is needed if the policy does not list the user, or if the role creates accounts.
+// withoutClaimedAccount removes the user's account name from a verified grant, if the agent has to check that name
+// before it is used. It keeps an unchanged copy of the grant in g.Claim. The check is needed if the policy does not
+// list the user, or if the role creates accounts.
 func (g Grant) withoutClaimedAccount(doc *policy.Document) Grant {
 	_, listed := doc.People[g.Person]
 	needsNoCheck := listed && g.OwnAccount != policy.OwnAccountCreate
@@ -26,8 +27,11 @@ func (g Grant) withoutClaimedAccount(doc *policy.Document) Grant {
 	return g.withAccount(claim, "")
 }
 
-// withAccount returns g with the user's own account set, and with the Unix groups and sudo rules of claim. If account
-// is "", it drops the groups. It then drops the sudo rules too, unless they work from a shared account.
+// withAccount returns g with the user's personal account set to account. It copies the Unix groups and sudo rules from
+// claim, the complete copy of the grant.
+//
+// If account is "", it omits the access that needs a personal account: the groups, and the sudo rules unless they work
+// from a shared account.
 func (g Grant) withAccount(claim broker.Grant, account statement.Account) Grant {
 	g.Account = account
 	g.Sudo = claim.Sudo
@@ -41,8 +45,9 @@ func (g Grant) withAccount(claim broker.Grant, account statement.Account) Grant 
 	return g
 }
 
-// withAccountOf keeps the result of the account name check when a grant is verified again. The agent repeats that check
-// after a policy revision.
+// withAccountOf is for a grant that has just been verified again. It copies the already checked account from the
+// grant's previous version, provided that the name to check is unchanged. After a policy revision, the agent checks the
+// name again anyway.
 func (g Grant) withAccountOf(before Grant) Grant {
 	if g.Claim == nil || before.Claim == nil || g.Claim.Account != before.Claim.Account {
 		return g
@@ -51,8 +56,8 @@ func (g Grant) withAccountOf(before Grant) Grant {
 	return g.withAccount(*g.Claim, before.Account)
 }
 
-// SetAccount stores the account on this host that a grant's claimed account name resolves to. It is "" if the holder
-// may use no account.
+// SetAccount stores the result of checking the account name in a grant. The "claimed" argument is the name that was
+// checked. The "account" argument is the account on this host that it resolves to, or "" if the user may not use one.
 func (l *Ledger) SetAccount(stem broker.Stem, claimed, account statement.Account) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

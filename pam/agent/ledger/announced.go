@@ -11,21 +11,21 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// announced is a signed policy revision that takes effect only after a delay, which the policy sets. This host adopts
-// it once the brokers have done so and the delay has also passed on its own clock. So stewards have that long to
-// object, even if an attacker controls the brokers and has stolen signing keys.
+// announced is a signed policy revision that takes effect only after a delay, which the policy sets. The delay gives
+// stewards time to object. This host adopts the revision only when the brokers have done so and the delay has also
+// passed on its own clock. That holds even if an attacker controls the brokers and has stolen signing keys.
 //
-// If custodians signed the revision, the delay starts when this host first sees it. If stewards signed it, the delay
-// starts earlier, at the host's last contact with a broker before that. Stewards' revisions are routine, and a host
-// that was offline would otherwise be unusable for one full delay per missed revision.
+// If custodians signed the revision, the delay starts when this host first sees it. If stewards signed it, any time
+// that the host was offline just before that also counts towards the delay. Stewards' revisions are routine, and a host
+// that comes back online would otherwise be unusable for one full delay per missed revision.
 type announced struct {
 	Proof statement.Proof `json:"proof"`
 	Seen  statement.Time  `json:"seen"` // when this host first saw the revision, by the wall clock; used after a reboot
 	Boot  string          `json:"boot"` // id of the boot in which Since was read
 	// When this host first saw the revision, in boottime, which setting the clock does not change.
 	Since statement.Seconds `json:"since"`
-	// Offline is how much of the delay had already passed when this host first saw the revision, because the host was
-	// offline.
+	// Offline is subtracted from the delay. It is how long this host had been out of contact with the brokers when it
+	// first saw the revision, up to the full delay. It is 0 if custodians signed the revision.
 	Offline statement.Seconds `json:"offline,omitzero"`
 
 	delay      time.Duration
@@ -33,7 +33,9 @@ type announced struct {
 	inForce    bool // the brokers have already adopted the revision, and sent it as the current policy
 }
 
-// takeAnnounced notes a revision that has a delay. It ignores other announced revisions.
+// takeAnnounced handles a policy revision that takes effect only after a delay. It starts counting the delay, and
+// adopts the revision if it is due. inForce says that the brokers have already adopted it. A revision that is invalid
+// or needs no delay is ignored.
 func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	l := r.ledger
 	_, err := l.Chain().Advance(p)
@@ -51,15 +53,15 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	r.announced.inForce = heldBack || inForce
 	err = r.followAnnounced()
 	if errors.Is(err, ErrStartOver) && len(early.Stewards) > 0 && !heldBack {
-		// No need to restart the stream. The revision was adopted without waiting, so no grant arrived that this host
-		// could not verify.
+		// The stream is normally restarted, to fetch again the grants that arrived while this host still had the old
+		// policy. There are no such grants here, because the host adopted the revision without waiting.
 		return nil
 	}
 	return err
 }
 
-// firstSeen returns a revision with the time at which this host first saw it. That time is saved, so that restarting
-// the agent does not restart the delay.
+// firstSeen returns the state of a delayed policy revision, including when this host first saw it. It saves that time
+// to disk, so that restarting the agent does not restart the delay.
 func (l *Ledger) firstSeen(p statement.Proof, early *policy.Announced) *announced {
 	var noted announced
 	data, err := l.agentDir.Read(storage.AnnouncedFile)
@@ -96,8 +98,9 @@ func (a *announced) remaining(c clock.Clock) time.Duration {
 
 func wholeSeconds(d time.Duration) statement.Seconds { return statement.Seconds(d / time.Second) }
 
-// followAnnounced adopts the announced revision once brokers have done so and its delay is over here. It then restarts
-// the stream, because this host could not verify the grants that arrived under that revision in the meantime.
+// followAnnounced adopts a delayed policy revision, once the brokers have adopted it and the delay has passed on this
+// host. It then returns ErrStartOver, so that the broker sends all grants again. That is needed because grants under
+// the new revision could not be verified while the host was waiting.
 func (r *Receiver) followAnnounced() error {
 	if r.announced == nil || !r.announced.inForce || r.announced.remaining(r.ledger.clock) > 0 {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// takeBlocks applies the blocks and unblocks in a frame, and saves them before the next frame is read. It logs and
-// skips those that it refuses.
+// takeBlocks applies a batch of signed messages that block or unblock keys. It saves the result before it returns, and
+// so before anything else from the broker is processed. Invalid messages are logged and skipped.
 func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
 	l := r.ledger
 	chain := r.ledger.Chain()
@@ -46,9 +46,11 @@ func (l *Ledger) RepairBlockFiles(ctx context.Context) {
 // BlocksDigest returns a hash from which a broker can tell whether this host has missed a block or an unblock.
 func (l *Ledger) BlocksDigest() statement.Hash { return l.blocks.Digest() }
 
-// CheckSigners refuses a grant if a key that is now blocked signed any of its messages: the request, an approval, or
-// the naming of an SSH key for the grant. Honest brokers end such a grant themselves, unless they lost the block when
-// they were restored from a backup.
+// CheckSigners refuses a grant if any of its messages was signed with a key that is now blocked. Those messages are the
+// request, the approvals, and any that names an SSH key for the grant.
+//
+// Honest brokers normally end such a grant themselves. But they may have forgotten the block after a restore from
+// backup.
 func (l *Ledger) CheckSigners(stem broker.Stem) error {
 	g, known := l.Lookup(stem)
 	if !known {

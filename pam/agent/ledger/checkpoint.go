@@ -20,12 +20,13 @@ import (
 // This host saves the newest checkpoint of the audit log that it has verified. If a broker's audit log is shorter or
 // different, the host reports that and treats the broker as unreachable.
 
-// provePause is the minimum time between two checks that a broker's grown audit log extends the one that this host saw
-// before. In between, heartbeats are accepted without that check. It downloads parts of the Merkle tree, which ten
-// thousand hosts must not do at every heartbeat.
+// provePause limits how often the host verifies that a broker's audit log has only been appended to. That check
+// downloads parts of the Merkle tree, which is too costly for ten thousand hosts to do at every heartbeat. Between
+// checks, a heartbeat that shows a longer log is accepted without one.
 const provePause = time.Minute
 
-// These errors make the host ignore a broker's heartbeat, but they do not prove that the broker is dishonest.
+// These problems with a broker's audit log checkpoint make the host ignore the heartbeat that they occur in. Unlike a
+// forged checkpoint, they can also happen with an honest broker.
 var (
 	errBehind       = errors.New("its audit log is shorter than the one that another broker showed")
 	errNoCheckpoint = errors.New("it sent no audit log checkpoint, although this host has received one before")
@@ -33,13 +34,15 @@ var (
 
 var checkpointErrors = []error{audit.ErrForked, audit.ErrShrunk, audit.ErrForged, errBehind, errNoCheckpoint}
 
-// isContradiction reports whether no honest broker could have caused an error of takeCheckpoint.
+// isContradiction reports whether an error from takeCheckpoint shows that the broker's audit log is forged or has lost
+// events. An honest broker never causes such an error.
 func isContradiction(err error) bool {
 	return audit.LacksEvents(err) || errors.Is(err, audit.ErrForged)
 }
 
-// takeCheckpoint compares a heartbeat's checkpoint with the saved one, and returns an error if the heartbeat must not
-// count as contact. A heartbeat without a checkpoint is accepted only by a host that has never seen one.
+// takeCheckpoint checks the audit log checkpoint in a heartbeat against the checkpoint that this host saved. After an
+// error, the caller must ignore the heartbeat, as if the broker were unreachable. A heartbeat may omit the checkpoint
+// only if this host has never received one.
 func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 	l := r.ledger
 	s := l.Snapshot()
@@ -76,7 +79,7 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 // checkpointCache remembers one valid checkpoint, because every heartbeat repeats it until the audit log grows.
 type checkpointCache struct {
 	signed audit.Signed
-	policy statement.Hash // hash of the revision that it was verified with
+	policy statement.Hash // hash of the policy revision whose keys verified the checkpoint
 }
 
 // open verifies a checkpoint with the keys of the current policy, and caches the result.
@@ -111,12 +114,14 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 	return l.saveCheckpoint(shown)
 }
 
-// ProveNewAuditLog verifies that the broker's audit log extends the saved checkpoint, and saves the newer checkpoint.
-// Call it just before opening a stream, so that it can use the same connection. Afterwards each request would need a
-// new TLS handshake, which is costly when ten thousand hosts reconnect at once.
+// ProveNewAuditLog fetches the broker's latest audit log checkpoint, and saves it if the log has only grown since the
+// saved checkpoint.
 //
-// It ignores errors, because the first heartbeat is checked anyway. An error may also just mean that the brokers were
-// restored from a backup, which the host learns only from the stream.
+// Call it just before opening the stream of updates, so that both use the same connection. Once the stream occupies
+// that connection, each request needs a new TLS handshake. That is costly when ten thousand hosts reconnect at once.
+//
+// Errors are ignored, because the first heartbeat gets the same check. Also, an error may just mean that the brokers
+// were restored from a backup, which the host learns only from the stream.
 func (r *Receiver) ProveNewAuditLog(source audit.Source) {
 	l := r.ledger
 	chain := r.ledger.Chain()
@@ -200,8 +205,8 @@ func (l *Ledger) saveCheckpoint(verified audit.Signed) error {
 	return nil
 }
 
-// loadCheckpoint reads the saved checkpoint. It sets aside one that fails verification; the next one that a broker
-// shows is then accepted.
+// loadCheckpoint reads the saved audit log checkpoint. If that does not verify, it moves the file aside and returns
+// nil. The host then starts afresh with the next checkpoint that a broker sends.
 func (l *Ledger) loadCheckpoint(chain policy.Chain) *audit.Signed {
 	text, err := l.agentDir.Read(storage.CheckpointFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -218,8 +223,8 @@ func (l *Ledger) loadCheckpoint(chain policy.Chain) *audit.Signed {
 	return &seen
 }
 
-// SeenAuditLog returns the newest head of the audit log that this host has verified, or zero if there is none, and the
-// brokers' epoch.
+// SeenAuditLog returns the size and hash of the audit log as this host last verified it, or zero if it never has. It
+// also returns the epoch, a number that increases whenever the brokers are restored from a backup.
 func (l *Ledger) SeenAuditLog() (head statement.LogHead, epoch uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -10,21 +10,23 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Contact is when this host last had a valid heartbeat from a broker, on both clocks, so that setting the wall clock
-// back does not make a contact newer. The zero value means never.
+// Contact is the time of the last valid heartbeat from a broker. The zero value means that there has been none. It
+// holds the boottime as well as the wall time, so that setting the wall clock back cannot make the contact look more
+// recent.
 type Contact struct {
 	Wall statement.Time
 	Boot time.Duration // the time of the contact on this boot's boottime clock
 }
 
-// contactAt makes a Contact of a wall time, which may be from before a restart.
+// contactAt returns the Contact for a past wall time, such as one that was saved before a restart. It derives the
+// boottime from how long ago that was by the wall clock.
 func contactAt(wall statement.Time, clock clock.Clock) Contact {
 	age := max(0, clock.Wall().Sub(wall.Std()))
 	return Contact{Wall: wall, Boot: clock.Boot() - age}
 }
 
-// contactFile, in /run, holds the boottime of the last contact with a broker. So setting the clock does not change the
-// contact's age even if the agent restarts, as long as the machine does not reboot.
+// contactFile, in /run, holds the boottime of the last contact with a broker. With it, a restarted agent can tell how
+// long ago that was without trusting the wall clock. The file is lost at a reboot.
 const contactFile = "last-contact.json"
 
 func (l *Ledger) loadContact(inAgentDir statement.Time) (Contact, error) {
@@ -32,8 +34,11 @@ func (l *Ledger) loadContact(inAgentDir statement.Time) (Contact, error) {
 	return Contact{Wall: inAgentDir, Boot: boot}, err
 }
 
-// takeBeat handles a heartbeat, which completes the list of grants. It updates the last contact, unless this host may
-// have missed a revocation, is behind the broker's policy, or cannot verify the broker's audit log or clock.
+// takeBeat handles a broker's heartbeat. A heartbeat with a log index also marks the end of the broker's list of
+// grants; see completeList.
+//
+// The heartbeat normally updates the time of the last contact. It does not if this host may have missed a revocation,
+// is behind the broker's policy, cannot verify the broker's audit log, or disagrees with the broker's clock.
 func (s *Stream) takeBeat(frame watch.Frame) error {
 	r := s.receiver
 	l := r.ledger
@@ -53,8 +58,9 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	}
 	awaitsStewardsDelay := r.announced != nil && r.announced.inForce && r.announced.byStewards
 	if awaitsStewardsDelay {
-		// Do not count this heartbeat as contact. The delay of a stewards' revision is measured from the last contact,
-		// so this host would then have to wait a full delay again for each further revision that it has missed.
+		// This host is waiting out the delay of a policy revision that the brokers already use, and may have missed
+		// later revisions too. Their delays are measured from the last contact, so leave that time unchanged. Otherwise
+		// the host would have to wait a full delay for each of them.
 		return nil
 	}
 
@@ -84,8 +90,8 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	return nil
 }
 
-// skewPatience is how long the host stays connected to a broker whose clock disagrees with its own, before it tries
-// another broker. It does not leave at once, because its own clock may be the wrong one, and it must still receive
+// skewPatience is how long the host stays with a broker whose clock disagrees with the host's, before it tries another
+// broker. If the host's own clock is wrong, every broker will disagree. So the host must stay long enough to receive
 // revocations and send reports.
 const skewPatience = 12 * time.Second
 

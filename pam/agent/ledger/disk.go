@@ -24,8 +24,8 @@ func (l *Ledger) checkUpToDate() {
 	}
 }
 
-// noteListed stops waiting for a broker's list. It is called once all grants that are missing from a full list have
-// been ended.
+// noteListed clears l.needsList, so that new sessions no longer wait for a broker's full list of active grants. Call it
+// once that list has arrived, and all grants that were not on it have been ended.
 func (l *Ledger) noteListed() {
 	l.mu.Lock()
 	was := l.needsList

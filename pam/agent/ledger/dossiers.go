@@ -21,9 +21,9 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 		if err := r.takeEnded(d.Request.Hash(), t); err != nil {
 			return err
 		}
-		// takeEnded has ended the grant, so do not merge this proof into the stored one. A proof that includes the end
-		// no longer verifies as a grant, so the ledger would lose the user's name, which reports about the grant's
-		// sessions still need.
+		// Keep the stored proof as it is; takeEnded has already ended the grant. Merging in the notice of the end would
+		// make the proof fail verification. The ledger would then lose the user's name, which it still needs for
+		// reports about the grant's sessions.
 		if g, known := l.Lookup(stem); known && g.Refused == nil {
 			return nil
 		}
@@ -38,8 +38,11 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 	return err
 }
 
-// addDossier verifies and saves a grant proof. If the request may be one whose tombstone was already deleted, it
-// ignores the proof and returns forgotten. Otherwise a broker could revive an ended grant by sending its proof again.
+// addDossier verifies and saves a grant proof.
+//
+// The ledger eventually deletes its records of ended requests, and keeps only their time spans in l.forgotten. A new
+// proof that falls within such a span is ignored, and the result "forgotten" is true. Otherwise a broker could revive
+// an ended grant by sending its proof again.
 func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	l.saving.Lock()
 	defer l.saving.Unlock()
@@ -50,8 +53,8 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 		had := encodeDossier(held)
 		has := encodeDossier(d)
 		if bytes.Equal(had, has) || len(has) > watch.MaxFrame {
-			// Keep the stored proof if merging added nothing, or would grow it beyond the size limit for a broker's
-			// message.
+			// Keep the stored proof unchanged. The merged proof is either the same, or larger than any message that a
+			// broker may send.
 			return false, nil
 		}
 	} else if l.forgotten.Covers(d.Span()) {
@@ -60,9 +63,11 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	return false, l.proveAndSave(d, true)
 }
 
-// proveAndSave verifies a grant proof, saves it to disk, and only then adds it to the ledger. The identity provider
-// keys that verified it are saved with it. isNew means that the proof has just arrived or changed, and is saved even if
-// it does not verify. The caller holds l.saving.
+// proveAndSave verifies a grant proof, saves it to disk, and only then updates the ledger in memory. If verification
+// used an identity provider's keys, those are saved too.
+//
+// Set isNew if the proof has just arrived or changed; it is then saved even if it does not verify. The caller holds
+// l.saving.
 func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
 	proved := l.proveWithCopies(d, before.kept) // l.mu is not held, so that logins and sudo do not wait for the signature checks

@@ -6,9 +6,10 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The end of a grant takes effect in memory at once, is saved as a tombstone, and is never undone.
+// Ending a grant takes effect in memory at once, and is never undone. It is then saved to disk as a tombstone: a record
+// that the grant has ended.
 
-// EndLapsed permanently marks a grant as expired, so that setting the clock back does not open it again.
+// EndLapsed permanently marks a grant as expired, so that setting the clock back cannot make the grant valid again.
 func (l *Ledger) EndLapsed(stem broker.Stem) error {
 	l.mu.RLock()
 	h := l.dossiers[stem]

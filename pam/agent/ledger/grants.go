@@ -18,14 +18,15 @@ import (
 // Grant is a copy of what the ledger knows about one request. A Snapshot decides whether it may start a session.
 type Grant struct {
 	broker.Grant // the grant as it applies to this host; if Refused is set, only ID and Stem are valid
-	// Certified is the expiry time in the grant's SSH certificates. It is later than Until if the grant is cut short on
-	// this host, because the user's eligibility for the role ends.
+	// Certified is the expiry time in the grant's SSH certificates. It usually equals the Until field. But if the
+	// user's eligibility for the role on this host ends sooner, only Until is brought forward.
 	Certified  statement.Time
 	Refused    error              // why the grant proof does not verify under the current policy
 	Tombstone  *storage.Tombstone // how the grant ended; set once and never changed
 	Unreported bool               // the grant has ended since this agent started, and MarkReported was not called yet
 
-	// A copy of the grant with the holder's unchecked account name; nil if no check is needed (see account.go).
+	// Claim is a complete copy of the grant, including an account name that the agent must check before use. It is nil
+	// if no check is needed; see account.go.
 	Claim          *broker.Grant
 	IsClaimChecked bool // the agent has checked the account name and called SetAccount
 
@@ -37,7 +38,8 @@ type Grant struct {
 	isAhead bool                 // the provider's keys verify the grant, but it is dated in the future
 }
 
-// heldDossier is a grant proof that this host received, and what it proves. The ledger's mu guards it.
+// heldDossier is the ledger's entry for one request: the grant proof that this host received, and the result of
+// verifying it. It is guarded by Ledger.mu.
 type heldDossier struct {
 	dossier broker.Dossier
 	grant   Grant
@@ -88,8 +90,8 @@ func (g Grant) EndedEarly() bool {
 	return g.Tombstone != nil && g.Tombstone.How != storage.EndedByLapse
 }
 
-// IsExtensionOf reports whether the grant continues another without a gap. It is also true for an extension that has
-// expired, because a third grant may extend it in turn.
+// IsExtensionOf reports whether g is a valid extension of the earlier grant, with no gap between them. It stays true
+// after g expires, because g may be the middle link in a series of extensions.
 func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
 	isValid := g.Refused == nil && !g.EndedEarly()
 	isSameAccess := SameHolder(g.Grant, earlier) && g.Role == earlier.Role
@@ -98,10 +100,11 @@ func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
 		hostverify.CheckHost(g.Grant, host) == nil
 }
 
-// SameHolder reports whether two grants belong to the same user, so that a session under one may use the other. For a
-// user who is identified only by an identity provider, the name is not enough, and the grants must also have the same
-// key. That is because the provider can issue a token for any name and subject, and all CI jobs of a workload identity
-// share one name.
+// SameHolder reports whether two grants belong to the same user. If so, a session under one grant may use the other.
+//
+// If only an identity provider vouches for the user, both grants must have the same key as well as the same user name.
+// The name alone is not enough, for two reasons. The provider can issue a token for any name and subject. And all CI
+// jobs of a workload identity share one name.
 func SameHolder(a, b broker.Grant) bool {
 	if a.SignIn.ProvidersWord() && b.SignIn.ProvidersWord() {
 		return a.Person == b.Person && a.SignIn.Key == b.SignIn.Key
@@ -109,7 +112,8 @@ func SameHolder(a, b broker.Grant) bool {
 	return a.Person == b.Person && !a.SignIn.ProvidersWord() && !b.SignIn.ProvidersWord()
 }
 
-// Stems returns the stems of all grant proofs that the ledger holds, sorted.
+// Stems returns the sorted IDs (without the "g-" prefix) of all grants in the ledger, including those that are invalid
+// or have ended.
 func (l *Ledger) Stems() []broker.Stem {
 	l.mu.RLock()
 	stems := slices.Collect(maps.Keys(l.dossiers))
@@ -161,8 +165,8 @@ func (l *Ledger) Find(fits func(broker.Grant) bool) []Grant {
 	return sortedByEnd(found)
 }
 
-// FindAmong is like Find, but considers only the grants with the given stems. Its speed does not depend on the size of
-// the ledger.
+// FindAmong is like Find, but looks up only the given grants instead of scanning the whole ledger. So it stays fast as
+// the ledger grows.
 func (l *Ledger) FindAmong(stems []broker.Stem, fits func(broker.Grant) bool) []Grant {
 	var found []Grant
 	for _, stem := range stems {
@@ -181,7 +185,8 @@ func sortedByEnd(grants []Grant) []Grant {
 	return grants
 }
 
-// Extensions returns the stems of all grants that may extend another, by the grant that they extend.
+// Extensions maps each grant to the grants that name it as the one they extend. Callers must still check each pair with
+// IsExtensionOf.
 func (l *Ledger) Extensions() map[broker.GrantID][]broker.Stem {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

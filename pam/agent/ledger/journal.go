@@ -48,7 +48,8 @@ func (l *Ledger) logAnnounced(early *policy.Announced, remaining time.Duration) 
 	}
 }
 
-// logIfInvalid logs the error from a write to the state directory. Such a write fails only if the value cannot be encoded.
+// logIfInvalid logs err, the result of a write to the state directory, unless it is nil. pam/storage handles disk
+// failures itself, so an error can only mean that the value could not be encoded.
 func (l *Ledger) logIfInvalid(err error) {
 	if err != nil {
 		l.log.Error("cannot encode a state file", "error", err)

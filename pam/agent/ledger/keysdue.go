@@ -10,8 +10,9 @@ import (
 // pam/uplink/follow calls the methods in this file to decide when to fetch an identity provider's keys. At worst, a
 // wrong answer delays a fetch.
 
-// KeysAge returns the age of an identity provider's cached keys, by whichever clock makes them older. It returns
-// KeysLife if no keys from the URL in the policy are cached.
+// KeysAge returns how long ago an identity provider's cached keys were fetched. It measures that on both the wall clock
+// and the boottime clock, and returns the larger. If there are no cached keys from the provider's current URL, it
+// returns KeysLife, as if they had expired.
 func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
 	m := l.clock.Moment()
 	l.mu.RLock()
@@ -26,10 +27,12 @@ func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
 // Waiting describes a grant proof that does not verify yet, but may after the next fetch of an identity provider's
 // keys.
 type Waiting struct {
-	Grant    broker.GrantID
-	Issuer   statement.IssuerName
-	Since    time.Duration // boottime at which this agent received the proof or loaded it from disk
-	LacksKey bool          // true if the provider's key is missing; false if the proof is only dated in the future
+	Grant  broker.GrantID
+	Issuer statement.IssuerName
+	Since  time.Duration // boottime at which this agent received the proof or loaded it from disk
+	// Why the proof waits: true if this host lacks the provider's signing key, false if the proof is dated in the
+	// future.
+	LacksKey bool
 }
 
 // WaitingForKeys returns the grant proofs that may verify after the next fetch of an identity provider's keys, in no

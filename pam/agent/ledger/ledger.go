@@ -44,8 +44,10 @@ type Config struct {
 // Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
 //
 // It is changed by the Receiver, the agent (EndLapsed, Maintain, Prune, Reload, SetAccount), pam/uplink/follow
-// (FetchKeys) and pam/doctor/health (SetFindings, SetSudoError). The lock order is saving, then mu. The only callback
-// that runs under either lock is the one passed to Find.
+// (FetchKeys) and pam/doctor/health (SetFindings, SetSudoError).
+//
+// To hold both mutexes, lock l.saving before l.mu. The only callback from another package that runs with either of them
+// held is the function that is passed to Find.
 type Ledger struct {
 	config    Config
 	agentDir  *storage.AgentDir
@@ -60,9 +62,11 @@ type Ledger struct {
 	enforcingDisk storage.Waiter
 	wasEnforcing  atomic.Bool // the last value that was read from the disk
 
-	// The saving mutex is held while disk and memory change together, so that Reload and Prune never see one change
-	// without the other. It is held during signature checks and short waits for the disk, so no answer to sshd or sudo
-	// may wait for it. It also guards the field "forgotten".
+	// The "saving" mutex is held while a change is made both on disk and in memory, so that Reload and Prune never see
+	// only half of it. It also guards the "forgotten" field.
+	//
+	// Code that answers sshd or sudo must never take this mutex, because its holder may be checking signatures or
+	// waiting for the disk.
 	saving    sync.Mutex
 	forgotten storage.Forgotten
 
@@ -70,8 +74,8 @@ type Ledger struct {
 	certain      certainTime
 	nextExpiryAt time.Duration // boottime of the next search for expired tombstones
 
-	// mu guards everything below. It is never held over a write to the state directory, and over signature checks only
-	// when the policy changes.
+	// mu guards all fields below. It is never held while writing to the state directory. Nor is it held while checking
+	// signatures, except when the policy changes.
 	mu         sync.RWMutex
 	host       broker.Host
 	chain      policy.Chain
@@ -264,10 +268,11 @@ func (l *Ledger) Maintain() {
 	l.raiseNewestTime()
 }
 
-// Changed is set whenever a grant may have to be opened or ended. The agent's loop alone waits for it.
+// Changed returns an event that fires whenever a grant may have to be opened or ended. Only the agent's loop may wait
+// for it.
 func (l *Ledger) Changed() clock.Event { return l.changed }
 
-// PolicyChanged is set by each new policy revision. One goroutine waits for it.
+// PolicyChanged returns an event that fires after each new policy revision. Only one goroutine may wait for it.
 func (l *Ledger) PolicyChanged() clock.Event { return l.policyChanged }
 
 // Enrolment returns this host's token and identity.

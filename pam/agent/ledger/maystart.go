@@ -21,7 +21,7 @@ type Snapshot struct {
 	Epoch      storage.Epoch
 	Contact    Contact
 	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last heartbeat
-	Rules      int64             // the brokers' rules version (see Ledger.BrokerRules); 0 before the first heartbeat
+	Rules      int64             // a version number that says which features the brokers have enabled; 0 before the first heartbeat
 	NewestTime statement.Time    // the latest time that this host has seen, to detect a clock that is set back
 	Findings   Findings
 	needsList  bool // no session may start until a broker has sent its list of active grants; see disk.go
@@ -53,8 +53,8 @@ func (l *Ledger) Snapshot() Snapshot {
 	return s
 }
 
-// MayStart returns an error if a grant cannot start a session on this host now. The only other checks are MayStartPart,
-// CheckSigners, and the agent's check that the grant's unit and timers exist.
+// MayStart returns an error if a grant cannot start a session on this host now. Beyond this, the grant must pass only
+// MayStartPart, CheckSigners, and the agent's check that its systemd unit and timers exist.
 func (s Snapshot) MayStart(g broker.Grant) error {
 	if err := s.MayOpen(g); err != nil {
 		return err

@@ -13,22 +13,23 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The ledger remembers the newest time that this host has seen, and refuses grants while the clock is set back from it.
+// This file detects a wall clock that has been set back. The ledger remembers the latest time that this host has seen,
+// and refuses grants while the clock is too far behind that time.
 
 // certainTime is a lower bound on the real time that holds even if this host's wall clock is wrong. It is the last time
 // at which the clocks of the host and a broker agreed, plus the time elapsed since then on the boottime clock.
 type certainTime struct {
 	time  statement.Time // 0 until a broker's clock has agreed with this host's
-	boot  time.Duration  // the boottime that corresponds to the time field
-	saved statement.Time // the time that this agent last saved
+	boot  time.Duration  // what the boottime clock read at the moment in the "time" field
+	saved statement.Time // the value of the "time" field that this agent last wrote to disk
 }
 
-// certainFile, in /run, stores the certainTime with its boottime, so that it keeps advancing while the agent is
-// stopped, unless the host reboots.
+// certainFile, in /run, pairs the saved lower bound on the real time (certainTime) with a reading of the boottime
+// clock. From that, a restarted agent can add the time for which it was stopped. The file is lost at a reboot.
 const certainFile = "certain-time.json"
 
-// loadCertainTime rebuilds the certainTime from inAgentDir, its saved value in the state directory. The time that has
-// passed since it was saved is counted too, unless the host has rebooted.
+// loadCertainTime restores the lower bound on the real time after a restart. inAgentDir is the value that was saved in
+// the state directory. Unless the host has rebooted, the bound also advances by the time since that save.
 func (l *Ledger) loadCertainTime(inAgentDir statement.Time) (certainTime, error) {
 	boot, err := l.loadBoottime(certainFile, inAgentDir, l.clock.Boot())
 	return certainTime{time: inAgentDir, boot: boot}, err
@@ -49,9 +50,11 @@ type timeInBoot struct {
 	Boottime int64          `json:"boottime"` // nanoseconds
 }
 
-// loadBoottime reads from a file in /run which boottime corresponds to the wall time t. It returns the fallback if the
-// file is missing, or is for another time or another boot. If the read fails for lack of resources, it returns an error
-// instead, because a later save would overwrite the correct value with the fallback.
+// loadBoottime returns what the boottime clock read at the wall time t, as saved in a file in /run. It returns fallback
+// if the file is missing, or was saved for a different time or boot.
+//
+// If the file cannot be read for lack of resources, such as file descriptors, it returns an error. The file may be
+// correct then, and a later save would overwrite it with the fallback.
 func (l *Ledger) loadBoottime(file string, t statement.Time, fallback time.Duration) (time.Duration, error) {
 	var f timeInBoot
 	data, err := os.ReadFile(filepath.Join(l.config.RunDir, file))
@@ -74,7 +77,8 @@ func (l *Ledger) saveBoottime(file string, t statement.Time, boot time.Duration)
 	}
 }
 
-// raiseNewestTime advances the newest time seen, from the wall clock and the dates in proved grants.
+// raiseNewestTime advances l.newestTime, the latest time that this host has seen. It considers the wall clock and the
+// timestamps in verified grants.
 func (l *Ledger) raiseNewestTime() {
 	m := l.clock.Moment()
 	newest := m.Now()
@@ -106,10 +110,12 @@ func (l *Ledger) saveNewestTime(newest statement.Time) {
 
 // advanceCertainTime updates l.certain, the lower bound on the real time.
 //
-// It also recovers from a clock that was briefly ahead. That leaves l.newestTime in the future, so the corrected clock
-// would seem to be set back, and everyone would be locked out. So if a broker now agrees with the clock, l.newestTime
-// is lowered again. It never drops below l.certain, even if the broker is compromised and the clock really was set
-// back.
+// It also recovers from a wall clock that was ahead and has been corrected. l.newestTime is then still in the future,
+// so the clock would seem to have been set back, and everyone would be locked out. So if a broker agrees with the
+// corrected clock, l.newestTime is lowered.
+//
+// A compromised broker could also agree with a clock that really was set back. That is why l.newestTime is never
+// lowered below l.certain.
 func (l *Ledger) advanceCertainTime() {
 	s := l.Snapshot()
 	c := &l.certain
@@ -143,8 +149,9 @@ func (l *Ledger) advanceCertainTime() {
 	}
 }
 
-// rewindForgotten is called when the clock turns out to have been ahead. It cuts the time spans in l.forgotten back to
-// the present, because the host refuses all requests within those spans, and would otherwise refuse new requests.
+// rewindForgotten is called when the clock turns out to have been ahead. The host refuses every unknown request within
+// the time spans in l.forgotten, and those spans may now reach into the future. So it cuts them back to the present, to
+// let new requests through.
 func (l *Ledger) rewindForgotten(now statement.Time) {
 	l.saving.Lock()
 	defer l.saving.Unlock()

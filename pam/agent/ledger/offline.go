@@ -10,8 +10,8 @@ import (
 
 // A role's offline limit refuses new sessions on a host that has not reached a broker for too long.
 
-// StaleError is returned when the last contact is older than a role allows. A retry does not help: somebody has to
-// reconnect the host to its brokers.
+// StaleError means that this host has been out of contact with the brokers for longer than the role allows. Retrying
+// does not help until somebody restores the connection.
 type StaleError string
 
 func (s StaleError) Error() string { return string(s) }

@@ -56,9 +56,9 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	return r.followPolicy(next)
 }
 
-// TakeStewardsPolicies adopts policy revisions that came from a source other than an authenticated broker. It accepts
-// only revisions that stewards signed and that take effect without a delay. All others must come from a broker, because
-// brokers announce them to everyone first.
+// TakeStewardsPolicies adopts policy revisions that did not come from an authenticated broker. It accepts only
+// revisions that stewards signed and that take effect immediately. A revision that has a delay, or that custodians
+// signed, must come from a broker, because brokers first announce such a revision to everyone.
 func (r *Receiver) TakeStewardsPolicies(proofs []statement.Proof) {
 	known := r.ledger.Chain()
 	newest := known.AdvanceUnverified(proofs)

@@ -26,8 +26,8 @@ import (
 // refreshing the keys, so this limits how long they can keep a key in use after the provider has withdrawn it.
 const KeysLife = 24 * time.Hour
 
-// keysFile keeps the cached keys across a restart of the agent. It is in /run, because their boottime is meaningless
-// after a reboot.
+// keysFile stores the identity providers' cached keys across restarts of the agent. It is in /run, because it records
+// the boottime of each fetch, which is meaningless after a reboot.
 const keysFile = "provider-keys.json"
 
 // keyCopy is the key set that an identity provider published at one moment.
@@ -60,8 +60,9 @@ func (l *Ledger) freshKeys() (sets []policy.KeySet) {
 	return sets
 }
 
-// FetchKeys refreshes an identity provider's keys, and retries the grant proofs that wait for them. It holds no lock
-// while it fetches. open returns an untrusted connection, which should lead to the provider.
+// FetchKeys refreshes an identity provider's keys, and then verifies again the grant proofs that were waiting for them.
+// It holds no lock while it fetches. The "open" callback should return a connection to the provider, but that
+// connection is not trusted.
 func (l *Ledger) FetchKeys(ctx context.Context, name statement.IssuerName,
 	open func(context.Context, statement.IssuerName) (*net.UnixConn, error)) error {
 	began := l.clock.Moment()

@@ -14,12 +14,12 @@ import (
 // Limits bound how much state brokers can make a host keep. Reaching a limit can remove access, but never revives a
 // grant that has ended.
 type Limits struct {
-	Tombstones int // above this, tombstones of the user who has the most are deleted
-	Dossiers   int // above this, grant proofs that give no access are dropped
+	Tombstones int // how many records of ended requests to keep; see chooseEnds for which are deleted beyond that
+	Dossiers   int // how many grant proofs to keep; beyond that, those that give no access are dropped
 }
 
-// DefaultLimits returns the limits for a real host. Proofs of active grants are never dropped, so there can be more of
-// them than the Dossiers limit: brokers limit the number of grants only per user.
+// DefaultLimits returns the limits for a real host. The number of grant proofs can exceed Limits.Dossiers, because
+// proofs of active grants are never dropped, and brokers limit active grants only per user and not in total.
 func DefaultLimits() Limits { return Limits{Tombstones: 16_384, Dossiers: 4096} }
 
 const (
@@ -44,9 +44,11 @@ type idleEnd struct {
 	span    broker.RequestSpan
 }
 
-// forgetEnds deletes expired tombstones and their grant proofs. If there are too many tombstones, it also deletes
-// unexpired ones, from the user who has the most, so that one user cannot push out another's. It adds each deleted
-// request's time span to l.forgotten, so that the request is still refused.
+// forgetEnds deletes old records of ended requests (tombstones), and their grant proofs. It adds each deleted request's
+// time span to l.forgotten, so that the request is still refused.
+//
+// If there are too many tombstones, it deletes recent ones too. It takes those from the user who has the most, so that
+// one user cannot push out other users' tombstones.
 func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	m := l.clock.Moment()
 	l.mu.RLock()
@@ -75,8 +77,9 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	l.mu.Lock()
 	for i, e := range ends {
 		requests[i] = e.request
-		// The host refuses requests within this span, so do not let it cover requests from the future. Otherwise a
-		// broker could block new requests by reporting an ended request with a future date.
+		// The host refuses unknown requests within the spans in l.forgotten, so cut this span off at the present.
+		// Otherwise a broker could block future requests, by reporting the end of a request that is dated in the
+		// future.
 		l.forgotten.Add(e.span.Before(max(m.Now(), l.newestTime)), now)
 		delete(l.tombstones, e.request)
 		delete(l.dossiers, broker.StemOf(e.request))
@@ -89,13 +92,15 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 		l.agentDir.DropRequests(requests)
 	}
 	if crowded || len(ends) == forgetAtOnce {
-		l.changed.Set() // another round may have more to delete
+		l.changed.Set() // there may be more to delete, so wake the agent's loop to call Prune again
 	}
 }
 
-// chooseEnds returns the tombstones to delete next. Normally those are the ones past endRetention. If there are too
-// many tombstones, it returns those of expired grants. If none has expired, it finds the user with the most tombstones
-// and returns the earlier half of theirs.
+// chooseEnds picks which records of ended requests (tombstones) to delete next. Normally it picks those whose grants
+// expired at least endRetention ago.
+//
+// If the ledger is over its limit (crowded), it picks those of all expired grants. If there are none, it finds the user
+// with the most tombstones, and picks the half of them that expire first.
 func chooseEnds(idle []idleEnd, now statement.Time, crowded bool) []idleEnd {
 	overBy := now.Add(-endRetention)
 	if crowded {
@@ -136,9 +141,12 @@ func (l *Ledger) idleEnds(onMachine []broker.Stem) []idleEnd {
 	return ends
 }
 
-// inUse returns the grants that must not be deleted. These are the grants that are set up on this host, and the chains
-// of extensions that keep their sessions running. A chain needs its expired extensions too. Only maxCarrying extensions
-// per user are protected; if further ones are deleted, that user's oldest sessions end. The caller holds mu.
+// inUse returns the grants that must not be deleted: those that are set up on this host, and the extensions that keep
+// their sessions running. Expired extensions count too, because they link a grant to its later extensions. The caller
+// holds mu.
+//
+// At most maxCarrying extensions per user are protected. If any beyond that are deleted, that user's oldest sessions
+// end.
 func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
 	extensions := l.extensions()
 	inUse := map[broker.Stem]bool{}

@@ -18,9 +18,9 @@ import (
 // takeRemoval verifies a signed message that removes this host. If it is valid, takeRemoval stops new sessions, saves
 // the message, and then ends all grants.
 //
-// The signer must have been an operator in the policy revision that the message names. A former operator could still
-// sign a message that names an old revision. To prevent that, stewards can list in the policy which of a key's
-// signatures remain valid, and the message must then be on that list.
+// The signer must have been an operator in the policy revision that the message names. That alone would let a former
+// operator sign a new removal that names an old revision. So the policy can list which of that key's signatures remain
+// valid. If it has such a list, the removal must be on it.
 func (r *Receiver) takeRemoval(p statement.Proof) error {
 	l := r.ledger
 	removal, err := hostverify.VerifyRemoval(l.Chain(), p)

@@ -60,8 +60,8 @@ type Reports interface {
 	HasRoom() bool
 }
 
-// MarkReported marks a grant's end as reported, and returns the grant as it was before the call. Prune does not delete
-// a tombstone until then.
+// MarkReported records that the end of a grant has been reported, and returns the grant as it was before the call.
+// Prune does not delete an ended grant until MarkReported has been called for it.
 func (l *Ledger) MarkReported(stem broker.Stem) Grant {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,9 +14,10 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Brokers that were restored from a backup do not know which grants have ended since. So an operator signs the restore,
-// which begins a new epoch, and every stream sends it first. This host then ends all its grants, permanently refuses
-// all earlier requests, and rejects any broker that still uses the old audit log.
+// Brokers that were restored from a backup do not know which grants have ended since the backup. So an operator signs a
+// restore message, which brokers send to each host before any grant. On receiving it, this host ends all its grants,
+// permanently refuses all earlier requests, and rejects any broker that still uses the old audit log. The period from
+// one restore to the next is called an epoch.
 
 // takeRestore verifies a signed message that says the brokers were restored from a backup. If that restore is newer
 // than the last one that this host knows, it calls beginEpoch, which ends all earlier grants.
@@ -50,8 +51,9 @@ func (r *Receiver) takeRestore(p statement.Proof) error {
 	return nil
 }
 
-// checkRestore verifies a signed restore message against the current policy, and returns isOperator if that succeeds.
-// Otherwise it tries the older revision that the message names, because the signer may no longer be an operator.
+// checkRestore verifies the signed message that says the brokers were restored from a backup. If the message verifies
+// under the current policy, isOperator is true. If not, the signer may have stopped being an operator since, so
+// checkRestore tries the older revision that the message names.
 func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore, isOperator bool, err error) {
 	if body, err = broker.CheckNewRestore(chain, p); err == nil {
 		return body, true, nil
@@ -78,11 +80,12 @@ func hasSameCustodians(chain policy.Chain, revision uint64) bool {
 	return then != nil && now != nil && then.Needed >= now.Needed && maps.Equal(then.Custodians, now.Custodians)
 }
 
-// beginEpoch saves a restore of the brokers from a backup, and then ends all grants that were requested before it.
+// beginEpoch records that the brokers were restored from a backup, and then ends all grants that were requested before
+// the restore.
 //
-// If the backup may lack events, the restored audit log could contradict this host's saved checkpoint, so the
-// checkpoint is dropped. That requires isInOffice, which means that the current policy still lists the operator or the
-// custodians who signed the restore.
+// If the backup may lack events, the restored audit log could contradict the checkpoint that this host has saved. So
+// that checkpoint is dropped, but only if isInOffice is true, meaning that the current policy still lists the operator
+// or custodians who signed the restore.
 func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 	l := r.ledger
 	if err := errors.Join(l.agentDir.PutJSON(e.Proof, storage.EpochFile), l.agentDir.PutNumber(storage.LogIndexFile, 0)); err != nil {

@@ -55,8 +55,9 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	}
 	t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, l.clock.Now())))
 	old, wasKnown := l.tombstones[request]
-	// Keep the existing tombstone, but widen its time span to cover the new one. The broker that first reported the end
-	// may have lied about the span.
+	// If this request was already recorded as ended, keep how and when it ended. But widen the period in which it could
+	// have given access (Span) to cover both reports. The broker that sent the first report may have lied about that
+	// period.
 	if wasKnown {
 		t = storage.Tombstone{How: old.How, At: old.At, Span: old.Span.Join(t.Span)}
 	}
@@ -77,14 +78,16 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	return err
 }
 
-// completeList handles a heartbeat that carries a log index. On a stream that starts from the beginning, the broker
-// sends all its active grants before the first such heartbeat. So at that heartbeat, the host ends every grant that the
-// broker did not send.
+// completeList ends the grants that the broker no longer lists as active. It is called for each heartbeat that carries
+// a log index.
+//
+// On a stream that starts from the beginning, the broker sends all active grants before the first such heartbeat. So
+// any grant that has not arrived by then must have ended.
 func (s *Stream) completeList(index uint64) {
 	r := s.receiver
 	l := s.receiver.ledger
-	// Do not rely on the list of a broker whose log index is behind this host's, because the list may lack active
-	// grants.
+	// Use the broker's list only if its log index is at least the highest that this host has seen. A broker that lags
+	// behind may not know of some active grants yet.
 	if s.fromBeginning && !s.listDone && index >= r.reachedIndex {
 		l.revoke("the broker no longer lists it", func(g Grant) bool { return !s.listed[g.Stem] })
 		s.forgetSkipped()
@@ -92,8 +95,9 @@ func (s *Stream) completeList(index uint64) {
 			l.noteListed()
 		}
 	} else if s.fromBeginning && !s.listDone && l.Snapshot().needsList {
-		// The host needs a full list of grants, but this broker's list is out of date. Make it request a list again,
-		// because later streams would otherwise resume from here and never send one.
+		// The host is waiting for a full list of grants, but this broker's list is out of date. Setting mayLackEnd
+		// makes the host request the full list again. Otherwise later connections would resume from this point, and get
+		// only updates.
 		r.skipped.mayLackEnd = true
 	}
 	s.listDone = true

@@ -13,11 +13,13 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The identity provider's keys that verified a grant are saved with its proof. They stay valid for that grant alone, so
-// a key rotation does not end it. A proof whose key this host lacks gives no access, and is retried after each fetch.
+// An SSO user's grant is verified with the identity provider's public keys. Those keys are saved with the grant proof,
+// and stay valid for that one grant, so the grant survives a key rotation. If this host lacks a required key, the grant
+// gives no access, and is verified again after each fetch of the provider's keys.
 
-// withKeptKeys returns the policy plus the identity provider keys that were saved with one grant. It labels them with
-// the provider's current URL and CA, so that they stay valid if a revision changes those.
+// withKeptKeys returns a copy of the policy that also trusts the identity provider keys that were saved with one grant.
+// It marks the keys as coming from the URL and CA that the policy now names for the provider. So they stay valid even
+// if a revision has changed that URL or CA.
 func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 	var sets []policy.KeySet
 	for name, keys := range kept {
@@ -26,12 +28,12 @@ func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 	return chain.WithKeys(sets)
 }
 
-// proveWithCopies verifies a grant proof. If the identity provider keys that were saved with the proof (kept) are not
-// enough, it also tries the cached keys and those in the policy.
+// proveWithCopies verifies a grant proof. For an identity provider's tokens, it first tries the keys that were saved
+// with the proof (kept), and then the cached keys and those in the policy.
 //
-// An extra key is saved with the grant only if the grant verifies and is not dated in the future. Otherwise someone
-// with a stolen key could send a future-dated grant now, and it would still work long after the provider has withdrawn
-// the key.
+// A key that is saved with a grant stays valid for it. So a new key is added to the saved keys only if the grant
+// verifies and is not dated in the future. Otherwise someone who stole the key could send a future-dated grant now, and
+// use it long after the provider has withdrawn the key.
 func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Grant {
 	chain := l.Chain()
 	host := l.Host()
@@ -76,9 +78,10 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 	return g
 }
 
-// proveSaved verifies a grant proof from disk, using the identity provider keys that were saved with it. A proof that
-// is dated in the future must have no saved keys (see proveWithCopies). Version 0.3.0 did save them, so proveSaved
-// deletes them, on disk too.
+// proveSaved verifies a grant proof from disk, using the identity provider keys that were saved with it.
+//
+// Version 0.3.0 saved such keys even for proofs that were dated in the future, which is unsafe (see proveWithCopies).
+// For those proofs, proveSaved ignores the keys and deletes them from disk.
 func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
 	d := saved.Dossiers[stem]
 	host := saved.Enrolment.Host
@@ -95,8 +98,8 @@ func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
 	return prove(saved.Chain, d, nil, host)
 }
 
-// proveWaiting retries the refused grant proofs that depend on an identity provider's keys. It takes the lock for one
-// at a time, so that a revocation does not wait for all of them.
+// proveWaiting tries again to verify the refused grant proofs that depend on an identity provider's keys. It releases
+// l.saving after each proof, so that a revocation need not wait until all are done.
 func (l *Ledger) proveWaiting() {
 	if len(l.Chain().Current().Issuers) == 0 {
 		return

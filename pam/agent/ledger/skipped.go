@@ -12,33 +12,35 @@ import (
 // If this host cannot process a frame (a message from the broker), it keeps the stream open, because a revocation may
 // come next. It skips the frame, reports a finding, and later requests the full list of grants again.
 //
-// The skipped frame may itself have been a revocation. So until the full list has arrived, the host counts as offline,
-// whatever heartbeats it gets. It then ends every grant that it does not find in that list, even if it could not read
-// some of the entries.
+// The skipped frame may itself have been a revocation. In that case the host ignores heartbeats, and so counts as
+// offline, until the full list has arrived. The host then ends every grant that is not in the list. An entry that it
+// cannot read counts as missing.
 
-// Pauses before the whole list is requested again.
+// These are the intervals at which the host requests the full list of grants again, after skipping a message from a
+// broker.
 const (
 	relistSoon  = 10 * time.Second // used if a skipped frame may have been a revocation
-	relistLater = time.Hour        // used otherwise; long, because the same frame will probably fail again
+	relistLater = time.Hour        // used for other skipped messages; long, because the same message will probably fail again
 )
 
-// skipped tracks the frames that this host has skipped since the last full list. Times are boottimes, and 0 means
-// never.
+// skipped tracks the brokers' messages that this host could not process, since it last received a full list of grants.
+// Its times are on the boottime clock, and 0 means never.
 type skipped struct {
 	mayLackEnd      bool
 	firstAt         time.Duration // when the first frame was skipped
 	policyRefusedAt time.Duration // when a policy revision was last refused
-	relistedAt      time.Duration // when the full list of grants was last requested because of a skipped frame or refused revision
+	relistedAt      time.Duration // when the host last requested the full list of grants to recover from one of these failures
 }
 
-// Skip takes the place of Take for a frame that cannot be decoded.
+// Skip records that a message from the broker could not be decoded. Call it instead of the Take method for such a
+// message.
 func (s *Stream) Skip(bad *watch.BadFrame) {
 	s.skip(bad, !bad.InList || s.listDone || !s.fromBeginning)
 }
 
-// skipIfFailed handles the result of applying a frame. It returns ErrStartOver unchanged, which ends the stream. For
-// any other error it records the frame as skipped and returns nil. mayBeEnd says whether the frame may have ended a
-// grant.
+// skipIfFailed handles err, the result of applying a message from the broker. Only ErrStartOver is returned, which ends
+// the stream. Any other error just marks the message as skipped. Set mayBeEnd if the message could have been a
+// revocation or another end of a grant.
 func (s *Stream) skipIfFailed(err error, mayBeEnd bool) error {
 	if err == nil || errors.Is(err, ErrStartOver) {
 		return err
@@ -77,7 +79,8 @@ func (r *Receiver) mustRelist() bool {
 	return true
 }
 
-// forgetSkipped is called after a full list, which makes up for the frames that were skipped before it.
+// forgetSkipped is called once a full list of grants has arrived. It forgets the messages that were skipped on earlier
+// connections, because the list supersedes them.
 func (s *Stream) forgetSkipped() {
 	r := s.receiver
 	r.skipped.mayLackEnd = s.mayLackEnd

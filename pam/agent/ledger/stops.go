@@ -4,14 +4,17 @@ package ledger
 type stopReason int
 
 const (
-	hostRemoved  stopReason = iota // an operator removed the host; this also ends every grant
-	hostCopied                     // another running machine has this identity
-	epochDamaged                   // the last restore cannot be read, so the host cannot tell which requests it invalidated
-	policyBroken                   // a revision is missing, or the policy has a fork
-	sudoUnsafe                     // sudo cannot enforce grants; this stops only sudo, and must be the last constant
+	hostRemoved stopReason = iota // an operator removed the host; this also ends every grant
+	hostCopied                    // another running machine has this identity
+	// The file about the brokers' last restore from backup is unreadable, so it is unknown which requests the restore
+	// cancelled.
+	epochDamaged
+	policyBroken // a revision is missing, or the policy has a fork
+	sudoUnsafe   // sudo cannot enforce grants; this stops only sudo, and must be the last constant
 )
 
-// stopReasons holds an error for each stopReason that applies now, and nil for the others.
+// stopReasons is indexed by stopReason. Each element is the error with which new sessions are refused, or nil if that
+// reason does not apply.
 type stopReasons [sudoUnsafe + 1]error
 
 // setStop stores the error for a stopReason, or clears it if cause is nil. It returns the previous error.

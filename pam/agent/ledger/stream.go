@@ -12,12 +12,14 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Receiver verifies what brokers send and puts it into the ledger. One goroutine uses it and its streams.
+// Receiver verifies what brokers send and puts it into the ledger. A Receiver and all its Streams must be used from a
+// single goroutine.
 type Receiver struct {
 	ledger  *Ledger
 	reports Reports
-	// beforeRestore is called when the host has verified that the brokers were restored from a backup, before it saves
-	// that. Each restore begins a numbered epoch; known is the host's epoch until now.
+	// beforeRestore is called with a verified message that the brokers were restored from a backup, just before the
+	// host saves that message. Restores are numbered, and "known" is the number (epoch) of the previous restore that
+	// this host saw.
 	beforeRestore func(restore statement.Restore, known uint64)
 	throttle      *clock.Throttle // limits log lines, because a broker controls how often it causes them
 
@@ -25,14 +27,15 @@ type Receiver struct {
 	savedIndex       uint64        // the reachedIndex that this receiver last saved
 	contactSavedAt   time.Duration // boottime at which the last contact was saved; 0 if it never was
 	auditLogProvedAt time.Duration // boottime when this host last verified that the audit log had only grown
-	restoreProved    bool          // the audit log was verified to continue from the backup of the last restore
-	announced        *announced    // the policy revision that is waiting out its delay, or nil
-	skipped          skipped
+	// This host has verified that the brokers' audit log extends the backup that they were last restored from.
+	restoreProved bool
+	announced     *announced // the policy revision that is waiting out its delay, or nil
+	skipped       skipped
 
 	lastShown, lastSaved checkpointCache
 }
 
-// NewReceiver returns the receiver of a ledger.
+// NewReceiver returns a Receiver, which applies the brokers' messages to this ledger.
 func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore statement.Restore, known uint64)) *Receiver {
 	index, err := l.agentDir.ReadNumber(storage.LogIndexFile)
 	if err != nil {
@@ -57,14 +60,14 @@ type Stream struct {
 	beganAt  time.Duration
 
 	fromBeginning bool
-	listDone      bool // the broker has sent its initial updates, which end with a heartbeat that has a log index
+	listDone      bool // the broker has finished its initial batch of updates; it marks the end with a heartbeat that has a log index
 	listed        map[broker.Stem]bool
-	epochShown    bool // the broker has shown that it did not miss the last restore from backup that this host knows of
+	epochShown    bool // this host has checked that the broker did not miss the latest known restore from backup
 	skippedAny    bool // this host skipped a frame
-	mayLackEnd    bool // a frame was skipped that may have revoked a grant that this stream lists as active
+	mayLackEnd    bool // this stream skipped a message that may have been a revocation, so a grant that it listed may have ended
 }
 
-// NewStream begins a stream. auditLog must read from the same broker.
+// NewStream returns the Stream for a new connection to a broker. auditLog must read that broker's audit log.
 func (r *Receiver) NewStream(fromBeginning bool, auditLog audit.Source) *Stream {
 	return &Stream{
 		receiver:      r,
@@ -75,7 +78,7 @@ func (r *Receiver) NewStream(fromBeginning bool, auditLog audit.Source) *Stream 
 	}
 }
 
-// HasList reports whether the broker has sent all that it had when the stream began.
+// HasList reports whether the broker has finished its initial batch of updates, which brings this host up to date.
 func (s *Stream) HasList() bool { return s.listDone }
 
 // Errors that end a stream. After ErrStartOver, the next stream requests the full list of grants. After the other
@@ -88,8 +91,8 @@ var (
 	ErrClocksDiffer   = errors.New("the clocks of this host and the broker differ too much; trying another broker")
 )
 
-// Take verifies one frame and applies it. It returns an error only if the stream has to end: a frame that is refused is
-// skipped, because a revocation may come next.
+// Take verifies and applies one message from the broker. It returns an error only if the caller must end the stream.
+// Other failures just skip the message, because the next message could be a revocation.
 func (s *Stream) Take(frame watch.Frame) error {
 	err := s.take(frame)
 	if errors.Is(err, ErrOldEpoch) {

@@ -28,7 +28,8 @@ func (l *Ledger) Warnings() []finding.Finding {
 	return slices.Concat(found, l.crowdedEnds(), l.diskFindings())
 }
 
-// DoubtsAuditLog reports whether the broker's audit log lacks what this host has seen.
+// DoubtsAuditLog reports whether this host currently rejects a broker's audit log, for example because the log lacks
+// events that the host has seen before.
 func (l *Ledger) DoubtsAuditLog() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -54,8 +55,8 @@ func (l *Ledger) warnOfSkipped(why error) {
 		"systemctl restart pim-hostd; if it happens again, upgrade the package pim-ssh-host"))
 }
 
-// warnOfPolicy sets a finding that this host has refused a revision. New requests name that revision, so their grants
-// will not work here.
+// warnOfPolicy records a finding that this host has refused a policy revision. The brokers use that revision for all
+// new requests, so no new grant will work on this host.
 func (l *Ledger) warnOfPolicy(payload []byte, why error) {
 	f := finding.New(finding.PolicyRefused, "policy", "this host refused the policy revision that the brokers use: "+why.Error(),
 		"systemctl restart pim-hostd; if it happens again, tell the stewards")
@@ -67,8 +68,8 @@ func (l *Ledger) warnOfPolicy(payload []byte, why error) {
 	l.setWarning(f)
 }
 
-// warnOfDelay sets a finding while this host waits out the delay of a revision that brokers have adopted, and otherwise
-// clears it.
+// warnOfDelay sets or clears the PolicyDelayed finding. That finding means that the brokers already use a new policy
+// revision, while this host is still waiting for the revision's delay to pass.
 func (r *Receiver) warnOfDelay() {
 	l := r.ledger
 	if r.announced == nil || !r.announced.inForce {
@@ -88,11 +89,13 @@ func (r *Receiver) warnOfDelay() {
 	l.setWarning(f)
 }
 
-// lagPatience is how old the last contact may get before a lagging broker is reported as a finding.
+// lagPatience keeps a broker whose audit log lags only briefly from causing a finding. The lag is reported only once
+// this host has accepted no heartbeat for this long.
 const lagPatience = 12 * time.Second
 
-// warnOfAuditLog sets a finding that says why this host refused a broker's audit log. A broker may briefly lag or send
-// no checkpoint, so those cases are reported only after lagPatience.
+// warnOfAuditLog records a finding that says why this host refused a broker's audit log. An honest broker may briefly
+// lag behind or send no checkpoint. So it reports those cases only if the last accepted heartbeat is at least
+// lagPatience old.
 func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
 	next := "pim-ssh audit verify; pim-ssh cluster status; " + audit.HintSnapshot
 	switch {
@@ -121,9 +124,10 @@ func (l *Ledger) warnOfOldEpoch(why error) {
 			"pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
 }
 
-// recentEnds counts the tombstones of recent requests, in total and by user. Deleting a tombstone makes this host
-// refuse that user's older requests too. That matters for recent tombstones, because some of those older requests may
-// still be pending.
+// recentEnds counts the ledger's records of ended requests (tombstones), in total and by user.
+//
+// It counts only recent requests, because only their tombstones are harmful to delete. After a deletion, this host
+// refuses that user's earlier requests too, and if the deleted request was recent, some of those may still be pending.
 func (l *Ledger) recentEnds() (all int, byPerson map[statement.Person]int) {
 	now := l.clock.Now()
 	l.mu.RLock()
@@ -145,7 +149,8 @@ func (l *Ledger) EndsUsed() float64 {
 	return float64(recent) / float64(l.config.Limits.Tombstones)
 }
 
-// crowdedEnds returns a finding if recent requests use more than half of the tombstone limit.
+// crowdedEnds warns that the ledger is running out of space to remember ended requests. It returns a finding if recent
+// requests alone fill more than half of Limits.Tombstones.
 func (l *Ledger) crowdedEnds() []finding.Finding {
 	limit := l.config.Limits.Tombstones
 	recent, byPerson := l.recentEnds()

@@ -22,8 +22,8 @@ var partNames = map[finding.Part]string{finding.Logins: "certificate login", fin
 type Findings struct {
 	All      []finding.Finding
 	Withheld map[finding.Part]error // why each kind of access is blocked
-	// Past is the first finding by which grants can be bypassed, or nil. It blocks the roles that have "on_finding:
-	// withhold".
+	// Past is set if some finding shows a way to get privileges without a grant, and describes the first such finding.
+	// Roles with "on_finding: withhold" are then blocked.
 	Past error
 }
 
@@ -76,9 +76,11 @@ func (s Snapshot) WhyRoleWithheld(g broker.Grant) error {
 	return s.Findings.Past
 }
 
-// WhyWithheld returns an error if one kind of access is blocked for a valid grant. A finding about an unauthorised sudo
-// rule does not block sudo for a grant with full root. That user gains nothing from the rule, and can use sudo to
-// remove it.
+// WhyWithheld returns an error if a problem on this host blocks one kind of access, such as sudo, although the grant is
+// valid.
+//
+// There is an exception for a grant that allows any command as root: an unauthorised sudo rule does not block its sudo.
+// That user gains nothing from the rule, and can use sudo to remove it.
 func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 	why := s.Findings.Withheld[part]
 	if part == finding.Sudo {

@@ -5,9 +5,9 @@
 // both programs to the grant's directory (pam/module/socketdir.c). This is a convenience, not a security boundary, so a
 // failure here never keeps a grant from opening or ending.
 //
-// A grant and its extensions share one directory, which never moves, because tmux remembers its real path. One symlink
-// points to that directory, and each grant has a hard link to the symlink. So the link count says how many grants still
-// use the directory.
+// A grant and its extensions share one directory. The directory is never renamed, because tmux remembers its real path.
+// Instead, each grant reaches it through a symlink that is named after the grant. Those symlinks are all hard links to
+// the same inode, so their link count says how many grants still use the directory.
 //
 // All directories of one user have the same parent, so that the PAM module can find that user's screen sessions under
 // other grants.

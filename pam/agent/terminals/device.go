@@ -12,8 +12,9 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// device is a terminal's device number, as in /proc/PID/stat. The package never uses users' files to find or open a
-// terminal: it derives the path from the number, and write checks that the opened file has that number.
+// device is a terminal's device number, as in /proc/PID/stat. The terminal's path is computed from this number, and
+// never taken from a file that a user controls. After opening the path, the write method checks that it is the right
+// device.
 type device uint32
 
 const (
@@ -37,8 +38,8 @@ func (t device) path() (string, bool) {
 	}
 }
 
-// write writes a line of its own on the terminal. It does not wait for a terminal that accepts no output now, such as
-// one that was stopped with Ctrl-S.
+// write prints a message on the terminal, with line breaks before and after. It never blocks, even if the terminal's
+// output was stopped with Ctrl-S.
 func (t device) write(line string) error {
 	path, known := t.path()
 	if !known {
@@ -66,8 +67,8 @@ func (t device) write(line string) error {
 	return nil
 }
 
-// devicesOf returns the terminals that users see. It omits a terminal whose output is relayed to another, such as
-// sudo's.
+// devicesOf returns the terminals of the given processes. It omits nested terminals, such as the pty that sudo creates,
+// because their output is relayed to the outer terminal that the user sees.
 func devicesOf(all map[int]system.Stat) []device {
 	shown := map[device]bool{}
 	for _, m := range all {
@@ -80,10 +81,11 @@ func devicesOf(all map[int]system.Stat) []device {
 	return slices.Sorted(maps.Keys(shown))
 }
 
-// belongsTo reports whether this host's terminal t really is used by one of the given processes. A matching device
-// number is not enough, because anyone can create terminals with the same numbers in their own namespace. So the
-// terminal's owner must also be the user of that process, or of its parent. The parent counts because sudo's terminal
-// is owned by the user who ran sudo.
+// belongsTo reports whether one of the given processes really uses the terminal t.
+//
+// A matching device number is not enough, because anyone can create a terminal with the same number in their own
+// namespace. So the device file must also be owned by the uid of that process or its parent. The parent is accepted for
+// commands under sudo, whose terminal is owned by the user who ran sudo.
 func (t device) belongsTo(all map[int]system.Stat) bool {
 	path, known := t.path()
 	var info unix.Stat_t

@@ -15,10 +15,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Finding is one thing that is wrong with a host. Its JSON is that of `pim-hostd doctor -o json`.
+// Finding is one thing that is wrong with a host. `pim-hostd doctor -o json` prints this struct.
 type Finding struct {
 	ID ID `json:"id"`
-	// The file, program or account concerned; never reword this text, because host.yaml accepts findings by it.
+	// Where names the file, program or account that has the problem. Never reword it: administrators copy this text
+	// into host.yaml to accept a finding.
 	Where string `json:"where"`
 	// What describes the problem. Never reword it for a finding that host.yaml can accept. Brokers remember the text of
 	// accepted findings, and raise an alert if it changes.
@@ -36,8 +37,8 @@ type Finding struct {
 // OwnAccounts is the value of Finding.Account if only logins to users' personal accounts are affected.
 const OwnAccounts statement.Account = "own.accounts"
 
-// MadeAccounts is the value of Finding.Where if an OwnAccountsClosed finding affects only accounts that the host
-// creates.
+// MadeAccounts is a special value of Finding.Where for the ID OwnAccountsClosed. It means that logins fail only for the
+// accounts that pim-ssh creates, and not for all personal accounts.
 const MadeAccounts = "made accounts"
 
 // Kind says what a finding means for grants.
@@ -48,17 +49,18 @@ const (
 	// Written means that a file that enforce wrote was changed. The agent restores it, and blocks access only if that
 	// fails.
 	Written Kind = "written"
-	// Mended also means that a file that enforce wrote was changed, and the agent restores it. Unlike with Written, the
-	// change is no bypass of grants: it only locks somebody out, or keeps break-glass sessions from expiring.
+	// Mended is like the Written kind: a file from `pim-hostd enforce` was changed, and the agent restores it. The
+	// difference is that this change lets nobody bypass grants. It only locks somebody out, or keeps break-glass
+	// sessions from expiring.
 	Mended Kind = "mended"
-	// Widens means that our certificates, rules or groups would give more than a grant allows. That kind of access is
-	// blocked.
+	// Widens means that, because of this problem, a grant's certificate, sudo rules or Unix groups would give more
+	// access than was approved. The agent blocks the affected kind of access.
 	Widens Kind = "widens"
-	// OtherWay: somebody can get privileges without a grant. Grants continue.
+	// OtherWay means that somebody can get privileges without a grant. Grants keep working.
 	OtherWay Kind = "other_way"
 	// Unread means that a check could not run, because a file is unreadable or a tool rejects it. Such a finding blocks
-	// nothing new. Its Withholds field lists the kinds of access that could not be checked, for which earlier findings
-	// stay in effect.
+	// nothing itself. Here the Withholds field instead lists the kinds of access that could not be checked. If an
+	// earlier finding blocked one of them, it stays blocked.
 	Unread Kind = "unread"
 	// Unfit: the host cannot do its work, or needs a repair. Nobody gains a privilege.
 	Unfit Kind = "unfit"
@@ -77,8 +79,8 @@ type Part string
 const (
 	Logins Part = "logins" // logins by certificate
 	Sudo   Part = "sudo"   // sudo under grants without full root; the agent refuses it when PAM asks
-	// SudoRules is sudo under any grant. The agent blocks it by removing the grants' sudo rules, which works even if
-	// sudo does not ask PAM.
+	// SudoRules stands for all sudo under grants. Unlike the Sudo constant, it includes grants with full root. The
+	// agent blocks it by removing the grants' sudo rules, which works even if sudo does not ask PAM.
 	SudoRules  Part = "sudo_rules"
 	Groups     Part = "groups"  // Unix groups
 	OneAccount Part = "account" // logins and sudo as the account in Finding.Where
@@ -87,7 +89,8 @@ const (
 	RecordedSudo   Part = "recorded_sudo"   // sudo under roles with "record: required"
 )
 
-// Parts is a set of parts. It is a string with spaces between them, so that findings can be compared with ==.
+// Parts is a set of kinds of access, such as "logins sudo". It is a space-separated string rather than a slice, so that
+// findings can be compared with ==.
 type Parts string
 
 // EveryPart is the value of Finding.Fails for a problem that breaks every new grant.
@@ -105,14 +108,14 @@ func (p Parts) All() []Part {
 // Has reports whether a part is in the set.
 func (p Parts) Has(part Part) bool { return slices.Contains(p.All(), part) }
 
-// SpoilsRecording reports whether the finding prevents a complete session recording. part is RecordedSudo, or
-// RecordedLogins for a login to one of the given accounts.
+// SpoilsRecording reports whether the problem would keep a session from being recorded completely. For a sudo run, pass
+// RecordedSudo. For a login, pass RecordedLogins and the accounts that the login may use.
 func (f Finding) SpoilsRecording(part Part, accounts ...statement.Account) bool {
 	return f.Withholds.Has(part) && (f.Account == "" || slices.Contains(accounts, f.Account))
 }
 
-// IsWayPast reports whether the finding is a bypass, which may give privileges without a grant, and root has not
-// accepted it. A Kind that this version does not know counts as a bypass.
+// IsWayPast reports whether the finding may let somebody get privileges without a grant, and has not been accepted in
+// host.yaml. To be safe, a Kind that this version does not know is assumed to give privileges.
 func (f Finding) IsWayPast() bool {
 	return !f.Accepted && !slices.Contains([]Kind{Mended, Unread, Unfit, Connection, Warning}, f.Kind)
 }
@@ -127,8 +130,8 @@ func (f Finding) Name() string { return string(f.ID) + " " + f.Where }
 // addresses.
 const FromSomeAddresses = "sshd from some addresses"
 
-// IsAcceptable reports whether host.yaml can accept the finding. That is true for the kind OtherWay, and for conditions
-// that an administrator may have intended.
+// IsAcceptable reports whether an administrator may accept the finding as a known risk, by listing it in host.yaml.
+// That is allowed for findings of the kinds OtherWay and Warning, and for a few conditions that may be intentional.
 func (f Finding) IsAcceptable() bool {
 	return f.Kind == OtherWay || f.Kind == Warning || f.ID == ConsoleClosed || f.ID == SSHDPort || f.ID == UserServices ||
 		f.ID == AddressStale || f.ID == SSHDSpecialFile || (f.ID == BreakglassSSHD && f.Where == FromSomeAddresses)

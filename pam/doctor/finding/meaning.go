@@ -5,7 +5,7 @@ package finding
 // name of a PAM service or sudo option.
 type Subject string
 
-// Subjects other than PAM services and sudo options.
+// These are the predefined subjects. The name of a PAM service or sudo option can also be used as a Subject.
 const (
 	AboutPrincipals     Subject = "principals"      // the sshd keywords that make sshd ask the agent
 	AboutServiceAccount Subject = "service account" // a sudo rule that applies only to service accounts
@@ -18,7 +18,8 @@ const (
 // New returns a finding whose Kind and Withholds fields are derived from its ID.
 func New(id ID, where, what, next string) Finding { return NewAbout("", id, where, what, next) }
 
-// NewAbout is New for an id whose meaning depends on its subject.
+// NewAbout is like the New function, but for finding IDs whose effect depends on what the finding is about; see
+// Subject.
 func NewAbout(about Subject, id ID, where, what, next string) Finding {
 	kind, withholds := meaning(id, about)
 	return Finding{ID: id, Where: where, What: what, Next: next, Kind: kind, Withholds: Parts(withholds)}
@@ -28,8 +29,8 @@ func NewAbout(about Subject, id ID, where, what, next string) Finding {
 func meaning(id ID, about Subject) (Kind, Part) {
 	switch id {
 	case ConsoleMode, FileChanged, FileGone, PAMMovesSessions, SchedulerOpen:
-		// Block nothing. If the change opens a bypass, another finding reports and blocks that. And our PAM module
-		// still refuses cron and at.
+		// These findings need not block any access. If the changed file lets users bypass grants, a more specific
+		// finding does the blocking. If cron or at has been enabled again, our PAM module still refuses them.
 		return Written, ""
 	case AccountNotGoverned, UserManager:
 		return Written, Logins // a session or its processes could run outside the grant's unit, and outlive it
@@ -45,7 +46,9 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Mended, ""
 
 	case SSHDCAElsewhere, SSHDCAForOthers, SSHDWithoutPAM:
-		return Widens, Logins // a certificate would open another account, or outlive the window
+		// A certificate could log in to an account that its grant does not name, or start a session that outlives the
+		// grant.
+		return Widens, Logins
 	case SSHDMatchBeforeOurs, SSHDOverruled:
 		if about == AboutPrincipals {
 			return Widens, Logins // sshd would accept certificates without asking the agent
@@ -61,7 +64,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Widens, Sudo
 	case SudoWithoutPAM:
 		if about == "pam_session" {
-			return OtherWay, "" // sudo still runs in its grant's unit, but the run is not reported to the brokers
+			return OtherWay, "" // block nothing: the command still ends with its grant, although it is not reported to the brokers
 		}
 		return Widens, SudoRules
 
@@ -99,8 +102,9 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Unread, Logins
 	case SudoersRefused:
 		if about == AboutSkippedLine {
-			// Earlier findings need not stay in effect, because doctor still checks the rest of sudoers. If that fails
-			// too, there is a separate Unreadable finding.
+			// Only one line is skipped, and doctor still checks the rest of sudoers. So there is no need to keep
+			// earlier findings about sudo. If the rest cannot be checked either, a separate Unreadable finding keeps
+			// them.
 			return Unread, ""
 		}
 		return Unread, Sudo + " " + SudoRules
@@ -119,15 +123,16 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case FilesExhausted, NameServiceHangs, PIDsExhausted, PolicyNotApplied:
 		return Unfit, ""
 	case PolicyPending:
-		// This finding is normal for a few seconds after each policy revision. The Connection kind keeps it from
-		// raising an alert.
+		// This finding is normal for a few seconds after each policy revision. It is not a connection problem, but is
+		// given that kind because such findings raise no alert.
 		return Connection, ""
 
 	case UserServices:
 		if about == AboutRoot {
-			return Unfit, "" // block nothing: root can start lasting services without a user manager anyway
+			return Unfit, "" // block nothing: root can start services that outlive a grant even without a systemd user manager
 		}
-		return Unfit, OneAccount // processes started through the systemd user manager would outlive the grant
+		// Block this account, because processes started through its systemd user manager would outlive the grant.
+		return Unfit, OneAccount
 	case AccountUnusable, AddressStale, AgentBehind, AgentNotEnabled, BlockForgotten, BlockNotLifted, BlockedKeysLost,
 		BlockedKeysRepaired, BlockedKeysUnwritten, BreakglassDrillFailed, BreakglassProgram,
 		BreakglassSSHD, BreakglassSudo, ClockSkew, ClockUnsynchronised, ConsoleClosed, DiskFull, DiskHung, DiskUnwritable,

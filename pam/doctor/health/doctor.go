@@ -20,9 +20,10 @@ type restWatch struct {
 	nextCheckAt time.Duration     // boottime when the next check is due if nothing changes
 }
 
-// poll runs the checks when they are due, or when the host's mode or a file has changed. After a file change they run
-// at once if there are findings, because the change may be a fix. Otherwise they wait until retryPause after the last
-// check.
+// poll runs the checks if they are due, or if the host's mode or a watched file has changed.
+//
+// On a healthy host, a file change triggers the checks no sooner than retryPause after their last run. If the last run
+// found problems, a change triggers them at once, because it may be the fix.
 func (w *restWatch) poll(ctx context.Context) time.Duration {
 	m := w.m
 	mode := w.m.mode()

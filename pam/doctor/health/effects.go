@@ -14,10 +14,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// This file keeps no list of the reasons why access is refused. Instead, effectsOf builds a sample grant for each role
-// and calls MayStartPart, as a login does, so any new reason appears in `pim-ssh host list` automatically.
+// This file predicts whether a new grant would work on this host, for `pim-ssh host list`. It builds a sample grant for
+// each role, and puts it through the same check as a real login (MayStartPart). So if a reason to refuse is added to
+// that check, it is reported without any change here.
 
-// effect is a finding, together with the kinds of access and the roles that it blocks for a new grant.
+// effect is a finding plus its consequences: which kinds of access would fail for a new grant, and for which roles.
 type effect struct {
 	finding.Finding
 	Parts    []finding.Part       // a sorted subset of Logins, Sudo and Groups
@@ -82,9 +83,9 @@ func (all *effects) addFailures(found []finding.Finding, part finding.Part, g br
 	}
 }
 
-// addUnrecorded notes which findings would leave sessions of g's role unrecorded, by adding the role to their
-// Unrecorded lists. That applies only to roles with optional recording; if recording is required, the session is
-// refused instead.
+// addUnrecorded adds g's role to the Unrecorded list of each finding that would prevent its sessions from being
+// recorded. It does so only if the role's recording is optional. If recording is required, such a session is refused
+// and so never runs unrecorded.
 func (all effects) addUnrecorded(part finding.Part, g broker.Grant) {
 	for i, c := range all {
 		if g.Record == policy.RecordOn && c.SpoilsRecording(recordedParts[part], g.Logins()...) {
@@ -100,8 +101,9 @@ func withSorted[T cmp.Ordered](sorted []T, one T) []T {
 	return sorted
 }
 
-// sampleGrants returns a hypothetical grant, starting at from, for each role that applies to this host. If no role
-// applies, it returns one login grant, so that the host still reports what would break its first role.
+// sampleGrants returns a hypothetical grant with the given start time for each role that applies to this host. If no
+// role applies yet, it returns a single generic login grant, so that problems are reported before the first role is
+// added.
 func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
 	doc := s.Chain.Current()
 	sample := func(name statement.RoleName, role policy.Role) broker.Grant {
@@ -141,18 +143,18 @@ func partsOf(g broker.Grant) []finding.Part {
 	return parts
 }
 
-// fails reports whether the finding breaks one kind of access for a grant, even though the agent allows that access.
+// fails reports whether the problem f would break the given kind of access for the grant g, as when sshd is not
+// listening. It does not cover access that the agent blocks on purpose.
 func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	return f.Fails.Has(part) && (f.Where != finding.MadeAccounts || g.OwnAccount == policy.OwnAccountCreate) &&
 		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
 }
 
-// recordedParts maps logins and sudo to their counterparts for recorded sessions. A finding that prevents recording
-// names those counterparts in its Withholds field.
+// recordedParts maps a kind of access to the value in Finding.Withholds that means "this access cannot be recorded".
 var recordedParts = map[finding.Part]finding.Part{finding.Logins: finding.RecordedLogins, finding.Sudo: finding.RecordedSudo}
 
-// lacksRecording reports whether the agent refuses one kind of access for a grant, because recording is required and
-// the finding prevents it.
+// lacksRecording reports whether the grant requires recording, and the problem f makes that impossible for the given
+// kind of access. The agent then refuses that access.
 func lacksRecording(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	return g.Record == policy.RecordRequired && f.SpoilsRecording(recordedParts[part], g.Logins()...)
 }

@@ -18,8 +18,8 @@ func (m *Monitor) watchInputs(ctx context.Context) {
 	}
 }
 
-// compareInputs hashes the inputs of the checks. Unless they are known to be unchanged, it triggers all checks by
-// changing the fingerprint.
+// compareInputs hashes everything that the checks read, and compares the result with the previous hash. If it differs
+// or cannot be computed, compareInputs increments m.inputChanges, which makes all checks run again.
 func (m *Monitor) compareInputs(ctx context.Context) {
 	if !m.c.Agent.IsEnforcing() {
 		return
@@ -60,7 +60,8 @@ func (m *Monitor) pauseAfter(found []finding.Finding) time.Duration {
 	return m.untilNext(FullRoundEvery)
 }
 
-// untilNext returns the time until the Monitor's age is a multiple of period.
+// untilNext returns the time until the next tick of a schedule that began when the Monitor was created, and repeats
+// every period.
 func (m *Monitor) untilNext(period time.Duration) time.Duration {
 	return period - (m.c.Clock.Boot()-m.startedAt)%period
 }

@@ -39,7 +39,8 @@ type Reports interface {
 
 // Checks are doctor's checks. They run in processes outside the agent's unit. A nil check is skipped.
 type Checks struct {
-	// Fingerprint changes with the files that the checks read, and costs next to nothing.
+	// Fingerprint returns a string that changes when the files that the checks read have changed. It is cheap enough to
+	// poll.
 	Fingerprint func() string
 	// Inputs returns a hash of everything that the Access and Rest checks read on an enforcing host. It detects far
 	// more changes than Fingerprint, and is still much cheaper than running the checks.
@@ -60,7 +61,7 @@ type Config struct {
 	Reports Reports
 	Checks  Checks
 	Publish func(hoststate.State) // sends the state to a broker, and does not wait
-	Changed clock.Event           // set when the state is to be published at once
+	Changed clock.Event           // fire this event to publish the host's state at once, instead of at the next tick
 	Clock   clock.Clock
 	Log     *slog.Logger
 	RunDir  string // /run/pim-ssh
@@ -111,12 +112,13 @@ func (m *Monitor) Run(ctx context.Context) {
 }
 
 const (
-	pollPause  = 2 * time.Second  // how often the fingerprint is compared
+	pollPause  = 2 * time.Second  // how often to poll for changes to the host
 	checkPause = 5 * time.Minute  // the longest time before a change that Checks.Fingerprint misses is noticed
 	retryPause = 30 * time.Second // the wait after a check that failed or whose findings changed
 )
 
-// repeat calls poll until ctx ends. poll returns the pause before the next call, or 0 for the next tick.
+// repeat calls poll in a loop until ctx ends. poll returns how long to sleep before the next call, or 0 to use the
+// regular interval, pollPause.
 func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Duration) {
 	for ctx.Err() == nil {
 		if pause := poll(ctx); pause > 0 {
@@ -127,10 +129,11 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 	}
 }
 
-// fingerprint returns a string that changes whenever the checks should run again. It combines Checks.Fingerprint,
-// changes of Checks.Inputs, the list of brokers and this host's addresses. If the policy uses recordings or Unix
-// groups, it includes the policy revision too, because a revision can then require further checks without changing any
-// file.
+// fingerprint returns a string that changes whenever the checks should run again. It covers the watched files, changes
+// of Checks.Inputs, the list of brokers and this host's addresses.
+//
+// If the policy uses recording or Unix groups, the string includes the revision number too. A new revision can then
+// make further checks necessary, even though no file has changed.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()

@@ -22,23 +22,23 @@ import (
 const (
 	repeatAfter    = 24 * time.Hour
 	maxReports     = 10 // the most rate-limited reports per reportPeriod
-	maxModeReports = 30 // how often per reportPeriod the host may report that it is enforcing again
+	maxModeReports = 30 // a separate limit per reportPeriod for reports that the host has switched from observing to enforcing
 	reportPeriod   = time.Hour
 )
 
-// stateReporter decides which states of the host become reports.
+// stateReporter decides when to report the host's state to the audit log.
 type stateReporter struct {
 	m *Monitor
 
 	mode    statement.Mode // the mode in the last report; "" before the first
 	summary string         // the names of the findings in the last report
 	sentAt  time.Duration  // boottime of the last report
-	// The finding IDs that were reported since the rate limit last allowed a report. Any other ID counts as new, and
-	// bypasses the limit.
+	// The finding IDs in the last report that was within the rate limit, and in all reports since. A finding with any
+	// other ID is new, and is reported even if the limit has been reached.
 	reported []string
 
 	rationed, enforcing ration
-	since               map[finding.ID]time.Duration // boottime since which each of the agent's own findings has lasted
+	since               map[finding.ID]time.Duration // the boottime at which each current finding first appeared
 }
 
 // ration is a rate limiter. It holds the boottimes of the reports sent within reportPeriod.
@@ -54,7 +54,8 @@ func (r *ration) take(now time.Duration, most int) bool {
 	return true
 }
 
-// report sends the state when it has changed and may be sent, or when the last report is a day old.
+// report sends the host's state to the audit log if it has changed, or if the last report is a day old. The rate limits
+// above may delay it.
 func (r *stateReporter) report(state assessment) {
 	now := r.m.c.Clock.Boot()
 	found := r.lasting(state, now)
@@ -85,9 +86,9 @@ func (r *stateReporter) report(state assessment) {
 		Mode: state.mode, Version: r.m.c.Version, Items: itemsOf(found)})
 }
 
-// lasting returns the findings that are worth writing to the audit log. It omits connection problems, because a report
-// can only arrive once they are over. It also omits a finding that the agent detected itself, until that finding has
-// lasted for a while.
+// lasting returns the findings that are worth writing to the audit log. It omits connection problems, because the
+// report would reach the brokers only after the problem is over. Findings from doctor's checks are included at once.
+// Those that the agent noticed by itself are included only after they have persisted for a moment.
 func (r *stateReporter) lasting(state assessment, now time.Duration) []finding.Finding {
 	var found []finding.Finding
 	since := map[finding.ID]time.Duration{}
@@ -117,7 +118,7 @@ func itemsOf(found []finding.Finding) []string {
 	return items
 }
 
-// itemOf writes a finding as one item, with its next step if there is room.
+// itemOf formats a finding as one line of a report. It appends the suggested fix if that fits within the length limit.
 func itemOf(f finding.Finding) string {
 	item := text.Printable(string(f.ID) + ": " + f.Where + ": " + strings.TrimPrefix(f.What, f.Where+": "))
 	if withNext := item + text.Printable("; try: "+f.Next); f.Next != "" && len(withNext) <= statement.MaxItem {

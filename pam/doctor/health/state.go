@@ -13,8 +13,8 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// publish computes the host's state every two seconds, until ctx ends. If the agent hangs, no state comes, and brokers
-// count the host as silent.
+// publish computes the host's state and sends it to the brokers every two seconds, until ctx ends. If the agent hangs,
+// these updates stop, and the brokers treat the host as not responding.
 func (m *Monitor) publish(ctx context.Context) {
 	reporter := stateReporter{m: m}
 	for {
@@ -35,10 +35,10 @@ func (m *Monitor) publish(ctx context.Context) {
 // State returns what this host tells brokers about itself now.
 func (m *Monitor) State() hoststate.State { return m.stateOf(m.assess()) }
 
-// assessment is a host's state before it is cut to the size of a hoststate.State.
+// assessment is the full result of evaluating the host's health. Brokers receive a truncated version, hoststate.State.
 type assessment struct {
 	mode     statement.Mode
-	checking bool // the doctor has not checked in this mode yet
+	checking bool // the checks have not finished since the agent started, or since the host switched between observing and enforcing
 	untried  bool // the host is in observe mode, and has had no dry run of enforce yet
 	applying bool // the host enforces, and has not applied the newest revision yet
 	reaches  []statement.BrokerName
@@ -46,7 +46,8 @@ type assessment struct {
 	checked  []finding.Finding // the subset of findings that came from doctor's checks
 }
 
-// byDoctor reports whether c came from one of doctor's checks rather than from the agent itself.
+// byDoctor reports whether a finding was produced by one of package doctor's checks, as opposed to being noticed by the
+// agent itself.
 func (s assessment) byDoctor(c effect) bool { return slices.Contains(s.checked, c.Finding) }
 
 func (m *Monitor) assess() assessment {
@@ -65,7 +66,9 @@ func (m *Monitor) assess() assessment {
 	now.checking = (m.c.Checks.Rest != nil && m.restMode != now.mode) || (m.c.Checks.Access != nil && m.accessMode != now.mode)
 	m.mu.Unlock()
 
-	s := m.c.Agent.Snapshot() // taken after reading accessMode, so that it includes that check's findings
+	// Take the snapshot after reading m.accessMode: if that says the access check has run, the snapshot must have its
+	// findings.
+	s := m.c.Agent.Snapshot()
 	if now.mode == statement.Observing {
 		s.Findings = ledger.Findings{} // these findings date from when the host was enforcing
 	}

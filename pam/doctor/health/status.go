@@ -25,8 +25,9 @@ type Status struct {
 	Granting bool              `json:"granting"`         // whether any grant may start a session on this host
 	Why      string            `json:"why"`              // why Granting is false, truncated to maxWhy bytes
 	Removed  bool              `json:"removed,omitzero"` // the host was removed from the deployment for good
-	Forked   bool              `json:"forked,omitzero"`  // the policy has a fork that root has not resolved
-	CopyAt   string            `json:"copy_at,omitzero"` // the address of a copy of this machine
+	// Two different signed policy revisions have the same number, and root has not resolved that.
+	Forked bool   `json:"forked,omitzero"`
+	CopyAt string `json:"copy_at,omitzero"` // the address of a copy of this machine
 }
 
 const maxWhy = 300
@@ -35,7 +36,8 @@ const maxWhy = 300
 // they do not fit into the reply.
 const ownFindingsFile = "agent-findings.json"
 
-// ReadOwnFindings returns the findings that only the agent knows. Ask the agent for its status first.
+// ReadOwnFindings reads the file with the findings that only the running agent knows. The agent updates that file when
+// it answers a status query, so send one first.
 func ReadOwnFindings(runDir string) ([]finding.Finding, error) {
 	data, err := os.ReadFile(filepath.Join(runDir, ownFindingsFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,7 +73,8 @@ func (m *Monitor) writeOwnFindings() error {
 	return atomicfile.WriteNoSync(path, data)
 }
 
-// Status is the answer when root asks the agent for its status: one line, well below wire.MaxAnswer.
+// Status returns the agent's answer to a status query from root. It is one line of JSON, well below the protocol's size
+// limit, wire.MaxAnswer.
 func (m *Monitor) Status() string {
 	if err := m.writeOwnFindings(); err != nil {
 		m.c.Log.Error("cannot save the agent's findings; doctor does not show them", "error", err)

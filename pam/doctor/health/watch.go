@@ -11,12 +11,15 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// accessWatch runs Checks.Access. Enforcement can break unnoticed, for example when somebody edits sshd_config or
-// starts another sshd. So the watch polls a cheap fingerprint, and runs all checks when it changes and once an hour. It
-// restores the files that enforce wrote, and passes the remaining findings to the agent.
+// accessWatch schedules the checks for ways to bypass grants (Checks.Access). They must be repeated, because somebody
+// can break enforcement at any time, for example by editing sshd_config or starting another sshd. So they run whenever
+// a cheap poll detects a change to the host, and also once an hour.
+//
+// If a file from `pim-hostd enforce` was changed, accessWatch restores it. It passes the remaining findings to the
+// agent.
 type accessWatch struct {
 	m           *Monitor
-	fingerprint string        // the host's fingerprint just before the last check
+	fingerprint string        // the result of Monitor.fingerprint just before the last check, to detect later changes
 	nextCheckAt time.Duration // boottime when the next check is due if nothing changes
 	hurried     bool          // the last check scheduled an immediate retry
 	trial       trialWatch
@@ -62,11 +65,12 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	return max(pollPause, took)
 }
 
-// scheduleCheck sets the time of the next check. unsettled means that the check failed or its findings changed, and
-// unrepaired that a repair did not work.
+// scheduleCheck sets the time of the next check. Set "unsettled" if the last check failed or its findings changed. Set
+// "unrepaired" if a problem remained after an attempt to repair it.
 //
-// A failed repair is retried at once, but not twice in a row. Somebody may have edited a file during the repair, and
-// the fingerprint cannot tell that edit from the repair's own changes.
+// After a failed repair, the check is repeated at once, because somebody may have edited a file during the repair.
+// Polling would miss that edit, which looks like one of the repair's own changes. There are never two such immediate
+// retries in a row.
 func (w *accessWatch) scheduleCheck(now time.Duration, found []finding.Finding, unsettled, unrepaired bool) {
 	if unsettled {
 		w.m.forgetInputs()
@@ -107,7 +111,7 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
 	var tried []finding.Finding
 	for repeated := false; ; {
-		w.m.c.Agent.CheckSudo(ctx) // a new fingerprint may mean that sudo was replaced
+		w.m.c.Agent.CheckSudo(ctx) // detect sudo's features again, because the change that triggered this check may have replaced sudo
 		findings, err := w.m.c.Checks.Access(ctx)
 		if fingerprint := w.m.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
 			w.fingerprint = fingerprint

@@ -48,8 +48,9 @@ func (h Host) ReadConfigs(servers sshd.Found) (worth []sshd.Server, found []find
 	return worth, found
 }
 
-// AskServers asks each sshd for its settings by account: grant-only accounts must open only with our
-// certificates, and no other account may accept our CA.
+// AskServers checks each sshd's effective settings for individual accounts, using sshd -T. Accounts that require a
+// grant must have our restrictive settings. Other accounts must not accept our CA's certificates without asking the
+// agent.
 func (h Host) AskServers(ctx context.Context, servers []sshd.Server) []finding.Finding {
 	var found []finding.Finding
 	for _, s := range servers {

@@ -73,7 +73,8 @@ func verifyUsesPAM(s sshd.Server, have sshd.Settings) (found []finding.Finding) 
 var principalKeywords = []string{"authorizedprincipalscommand", "authorizedprincipalscommanduser",
 	"authorizedprincipalsfile"}
 
-// aboutKeyword returns the subject of a finding about a keyword.
+// aboutKeyword classifies an sshd_config keyword that has the wrong value. It returns finding.AboutPrincipals if the
+// keyword is needed for sshd to ask the agent, and "" otherwise.
 func aboutKeyword(keyword string) finding.Subject {
 	if slices.Contains(principalKeywords, strings.ToLower(keyword)) {
 		return finding.AboutPrincipals
@@ -81,8 +82,9 @@ func aboutKeyword(keyword string) finding.Subject {
 	return ""
 }
 
-// verifyFirst checks that no Match block before our drop-in has another value for our keywords. `sshd -T` would not
-// show it, because it answers for one connection only.
+// verifyFirst checks that no Match block ahead of our configuration file sets one of our keywords to a different value,
+// which sshd would then use instead of ours. `sshd -T` could miss such a block, because it shows the settings for only
+// one connection.
 func (h Host) verifyFirst(config string, all sshd.Config) []finding.Finding {
 	settings := h.AccountSettings()
 	if len(settings) == 0 {

@@ -31,7 +31,8 @@ func (h Host) verifyCA(all sshd.Config) []finding.Finding {
 // of connection that a Match block distinguishes.
 func (h Host) verifyOthers(ctx context.Context, s sshd.Server, others []statement.Account, from []sshd.Connection) []finding.Finding {
 	var found []finding.Finding
-	// If there are grant-only accounts, verifyGrantOnly has already checked that sshd uses PAM.
+	// If any account requires a grant, verifyGrantOnly has already checked that sshd uses PAM, so do not check that
+	// again here.
 	needsPAM := len(h.GrantOnly) == 0 && (h.OwnLogins || h.ListedKeys != nil)
 	for _, account := range others {
 		name := string(account)
@@ -68,7 +69,8 @@ func (h Host) asksAgent(have sshd.Settings) bool {
 func (h Host) hasOurCA(file string) bool {
 	text, err := system.ReadRegular(file)
 	if err != nil {
-		// An unreadable file is harmless, because sshd accepts no keys from it. But our own CA file always counts.
+		// sshd accepts no keys from an unreadable file either, so it is harmless. The exception is our own CA file,
+		// which we always treat as holding our keys.
 		return file == configfiles.CAFile
 	}
 	for _, key := range h.CAs {

@@ -45,8 +45,8 @@ func (p Plan) CustodianSettings() []Setting {
 	}, publicKeyAlone, []Setting{
 		{"AllowUsers", string(policy.BreakglassAccount)},
 		{"AllowGroups", "*"},
-		// Override any global DenyUsers list, which might match the breakglass account. "root" is just a name that does
-		// not match it.
+		// A global DenyUsers list might match the breakglass account, so replace it with a list that does not. Any
+		// other name would do instead of "root", because this Match block applies only to the breakglass account.
 		{"DenyUsers", "root"},
 		{"DenyGroups", "root"},
 		{"ForceCommand", "none"},
@@ -57,8 +57,8 @@ func (p Plan) CustodianSettings() []Setting {
 	})
 }
 
-// custodianAlgorithms returns the key algorithms for break-glass logins. It includes Ed25519 only if a custodian has
-// such a key, so that a host that forbids Ed25519 needs no exception.
+// custodianAlgorithms returns the key algorithms that sshd should accept for break-glass logins. It includes Ed25519
+// only if a custodian has such a key, so that we do not needlessly enable it on a host that forbids it.
 func (p Plan) custodianAlgorithms() string {
 	const others = "ecdsa-sha2-nistp256,ecdsa-sha2-nistp384,ecdsa-sha2-nistp521,sk-ecdsa-sha2-nistp256@openssh.com," +
 		"rsa-sha2-512,rsa-sha2-256"

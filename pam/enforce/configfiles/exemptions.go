@@ -39,11 +39,12 @@ func (p Plan) KeepSudoers() []statement.Account {
 	return sortedSet(accounts)
 }
 
-// WithoutRefusedExemptions removes from the plan those exemptions in host.yaml that would let users bypass grants. It
-// returns a finding for each of them, and for each risky exemption that is kept because host.yaml accepts the risk.
+// WithoutRefusedExemptions checks the exemptions from host.yaml, and returns the plan without those that would let
+// users bypass grants. It returns a finding for each exemption that it drops, and for each risky one that it keeps
+// because host.yaml accepts the risk.
 //
-// All other exemptions stay in effect. A new policy revision can make an exemption unsafe at any time, by adding its
-// account to a role, and that must not break the rest.
+// One unsafe exemption does not disable the others. That matters because a policy revision can make an exemption unsafe
+// at any time, by adding its account to a role.
 func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 	var found []finding.Finding
 	kept := p
@@ -112,8 +113,9 @@ func refusedExemption(account statement.Account, why, next string) []finding.Fin
 		"host.yaml: exempt account "+string(account)+" "+why, next)}
 }
 
-// ReachableExemption returns the finding for an exempt account that users can also reach through a role. Such an
-// exemption takes effect only if host.yaml accepts this finding.
+// ReachableExemption returns the finding for a risky exemption: host.yaml exempts an account from needing grants, but a
+// role also gives users access to that account. The exemption takes effect only if host.yaml also lists this finding
+// under "accept".
 func ReachableExemption(account statement.Account) finding.Finding {
 	return finding.New(finding.ExemptionReachable, string(account),
 		"a user with a grant for "+string(account)+" could use its exemption through the account's services or keys",

@@ -21,7 +21,8 @@ const (
 // ListedKeys says which users' own accounts accept only the keys that the policy lists.
 type ListedKeys struct {
 	Keys map[statement.Account][]statement.Key // an account with no keys needs a grant to log in
-	// Directory also restricts all accounts outside /etc/passwd, which have no listed keys.
+	// If Directory is true, the restriction also covers all accounts outside /etc/passwd, such as LDAP accounts. The
+	// policy lists no keys for those.
 	Directory bool
 	Except    []statement.Account // accounts that are not restricted
 }
@@ -54,8 +55,9 @@ func ForChain(platform Platform, chain policy.Chain, name statement.HostName, la
 // NoKeys is the content of an account's file in OwnKeysDir if the account accepts no key.
 const NoKeys = header
 
-// WithMadeAccounts removes the listed keys of accounts that the host created for grants. The PAM module would refuse
-// those keys anyway, but too late for ssh to fall back to a certificate.
+// WithMadeAccounts removes the user's SSH keys from p.ListedKeys for each account that pim-ssh created, so that sshd
+// rejects those keys. Such an account requires a grant, so the PAM module would refuse the keys anyway. But by then
+// authentication is over, and ssh can no longer try the grant's certificate instead.
 func (p Plan) WithMadeAccounts(made []statement.Account) Plan {
 	if p.ListedKeys == nil {
 		return p
@@ -122,7 +124,8 @@ func (p Plan) OwnKeyFiles() map[statement.Account]string {
 	return files
 }
 
-// ListedKeySettings returns sshd's settings for ListedKeyAccounts; none if there is no such account.
+// ListedKeySettings returns the sshd settings that limit personal accounts to the SSH keys in the policy. It returns
+// nil if no account is limited in that way.
 func (p Plan) ListedKeySettings() []Setting {
 	if len(p.ListedKeyAccounts()) == 0 {
 		return nil
@@ -145,12 +148,13 @@ func (p Plan) CertificateSettings() []Setting {
 	return p.certificateSettings("/proc/pim-ssh-no-principals")
 }
 
-// OpensOwnAccounts reports whether we configure sshd so that grants can log in to users' personal accounts. sshd then
-// asks the agent about our certificates for every account. A narrower Match block is impossible, because the policy
-// does not list the accounts of SSO users.
+// OpensOwnAccounts reports whether we configure sshd so that grants can log in to users' personal accounts. If so, sshd
+// asks the agent about our certificates whatever the account. We cannot limit that to a list of accounts, because the
+// policy does not name the accounts of SSO users.
 //
-// It is false if the administrator has configured another SSH CA. sshd allows only one set of CertificateSettings per
-// account, so ours would either replace the administrator's, or mix with them so that the agent is never asked.
+// It returns false if the administrator has configured another SSH CA. For each account, sshd uses only one value of
+// TrustedUserCAKeys and of the related settings. Ours would either replace the administrator's, or be mixed with them
+// in such a way that the agent is never asked.
 func (p Plan) OpensOwnAccounts() bool { return p.OwnLogins && p.OwnCertificates == "" }
 
 // ownAccountsBlocks returns the Match blocks for users' own accounts. They must come after our other blocks, because

@@ -12,18 +12,22 @@ import (
 const (
 	// PAMDir has a file for each PAM service.
 	PAMDir = "/etc/pam.d"
-	// EnforcingDir exists while a host enforces. It has an empty file for each of ModuleNames.
+	// EnforcingDir exists only while the host enforces. It holds empty marker files for the PAM module, such as one for
+	// each account that requires a grant; see Plan.ModuleNames.
 	EnforcingDir = "/var/lib/pim-ssh/enforcing"
-	// ConsoleRefused is the name in EnforcingDir that makes the module refuse root at the machine's own console.
+	// ConsoleRefused is the name of a marker file in EnforcingDir. If it exists, the PAM module refuses root logins at
+	// the console.
 	ConsoleRefused = ".console-refused"
 	// keepsSudoers, followed by an account name, is the name of a marker file in EnforcingDir. It tells the PAM module
 	// that the account keeps its own sudo rules, so sudo may still ask it for a password.
 	keepsSudoers = ".keeps-sudoers-"
 )
 
-// ModuleNames returns the file names in EnforcingDir, which tell the PAM module what to refuse even while the agent is
-// down. They are the grant-only accounts, the break-glass account (which only custodians' keys may log in to), and
-// markers for settings, which begin with a dot.
+// ModuleNames returns the names of the marker files that belong in EnforcingDir. From those files, the PAM module knows
+// what to refuse even while the agent is down.
+//
+// There is a file for each account that requires a grant, and one for the break-glass account, which only custodians'
+// keys may log in to. Names that begin with a dot stand for settings rather than accounts.
 func (p Plan) ModuleNames() []statement.Account {
 	names := slices.Clone(p.GrantOnly)
 	if p.Breakglass != nil {
@@ -55,14 +59,16 @@ func CallsSystemd(line string) bool {
 // attempt. The line has no effect if our module is missing or too old.
 const NoPasswordLine = "auth\t[maxtries=die default=ignore]\tpam_pim.so\n"
 
-// CustodianLine ends a PAM phase successfully for custodians, whose keys sshd has accepted, and ignores everybody else.
-// It must come first, so that /run/nologin, an expired account, a limit on groups or a dead logind cannot keep
-// custodians out.
+// CustodianLine returns a PAM line that lets a break-glass login skip the rest of the phase, once sshd has accepted the
+// custodians' keys. It has no effect on other logins.
+//
+// The line must come first. Otherwise another module could keep custodians out, for example because of /run/nologin, an
+// expired account, a group restriction or a dead logind.
 func CustodianLine(phase string) string {
 	return phase + "\t[success=done default=ignore]\tpam_pim.so breakglass\n"
 }
 
-// RunuserLine calls our module from runuser's PAM file, which includes no shared stack. The module then points tmux and
-// screen to the socket directory of the account that runuser switches to. Otherwise that account would inherit root's
-// socket directory.
+// RunuserLine calls our module from runuser's PAM file, which does not include the system-wide PAM files. When root
+// runs `runuser -u alice`, the module then points tmux and screen to alice's socket directory. Otherwise she would
+// inherit the path of root's.
 const RunuserLine = "-session\toptional\tpam_pim.so\n"

@@ -48,7 +48,8 @@ func WithInsideLines(text string) string {
 	return s.String()
 }
 
-// JumpsToSystemd returns the lines of a PAM file with a jump that lands on pam_systemd, and so skips InsideLine.
+// JumpsToSystemd returns the lines of a PAM file whose jump, such as [success=1], lands directly on pam_systemd. Such a
+// jump would skip the line that we put just before pam_systemd (InsideLine).
 func JumpsToSystemd(text string) (rules []string) {
 	session := slices.DeleteFunc(parsePAMFile(text), func(line pamLine) bool {
 		return line.phase() != "session" && !line.includes("session")
@@ -132,11 +133,12 @@ func (p PAM) mayPrecedeModule(rules []string, phase string) bool {
 	return !slices.ContainsFunc(rules, func(rule string) bool { return MayEnd(rule, phase) || CallsSystemd(rule) })
 }
 
-// MayEnd reports whether a PAM rule can skip the lines after it while the user is still let in, as "sufficient" does.
-// The text must have single spaces.
+// MayEnd reports whether a PAM rule can skip the later lines of its phase and still let the user in, as "sufficient"
+// does. The words of text must be separated by single spaces.
 //
-// A rule that stops only on failure, such as "requisite", is harmless in the account phase, because the user is then
-// refused. It does count in the session phase, where sshd ignores a failure and sudo ignores one of the error codes.
+// For a rule that stops only on failure, such as "requisite", the answer depends on the phase. In the account phase it
+// is false, because the failure refuses the user. In the session phase it is true, because sshd ignores failures there,
+// and sudo ignores one of the error codes.
 func MayEnd(text, phase string) bool {
 	_, control, _ := strings.Cut(text, " ")
 	if values, bracketed := strings.CutPrefix(control, "["); bracketed {
@@ -168,8 +170,8 @@ func (l pamLine) phase() string {
 	return strings.ToLower(strings.TrimPrefix(first, "-"))
 }
 
-// includes reports whether the line includes another file's lines in the given phase. A substack is not an include,
-// because jumps count it as one line.
+// includes reports whether the line is an "@include", or an "include" for the given phase. It is false for "substack":
+// a jump such as [success=2] counts each included line, but counts a whole substack as one line.
 func (l pamLine) includes(phase string) bool {
 	return l.phase() == "@include" || strings.HasPrefix(strings.ToLower(strings.TrimPrefix(l.rule(), "-")), phase+" include ")
 }
@@ -215,12 +217,12 @@ var (
 	jumpPattern    = regexp.MustCompile(`=[1-9]\d{0,3}\b`)
 )
 
-// recount keeps PAM jumps such as [success=2] pointing at the same line when a line is added (by is +1) or removed (by
-// is -1) at the given index. It adjusts the jumps that skip that line, looking back only as far as the previous
-// include.
+// recount adjusts PAM jumps such as [success=2], so that they keep their targets when one of our lines is inserted or
+// removed at index "at". Pass by = +1 for an insertion and -1 for a removal. It changes only jumps that pass over that
+// line, and looks back only as far as the previous include.
 //
-// On removal, it leaves a jump alone if our line is the last one that the jump skips. The insert method never produces
-// such a jump, so someone wrote it without counting our line, and meant to skip the line after ours.
+// There is one exception on removal: a jump that lands just after our line is left alone. We never write such a jump.
+// So an administrator wrote it without counting our line, and meant to skip the next line.
 func (s pamFile) recount(at int, phase string, by int) {
 	between := 0
 	for i := at - 1; i >= 0 && !s[i].includes(phase); i-- {

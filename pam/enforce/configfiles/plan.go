@@ -11,10 +11,11 @@ import (
 
 // Plan is what one host must enforce. The zero Plan has no grant-only accounts and trusts no CA.
 type Plan struct {
-	Platform  Platform
-	GrantOnly []statement.Account // accounts that a role logs in as or runs commands as here: sorted, unique
+	Platform Platform
+	// The accounts that require a grant, because a role on this host logs in or runs commands as them; sorted, unique.
+	GrantOnly []statement.Account
 	Logins    []statement.Account // the subset of GrantOnly that a role logs in as
-	SudoFrom  []statement.Account // the subset of GrantOnly that roles name in sudo_from, as the account that runs sudo
+	SudoFrom  []statement.Account // the shared accounts from which users run sudo (a role's sudo_from); a subset of GrantOnly
 	People    []statement.Account // the own accounts of the policy's users: sorted, unique
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
 	AllCAs    []statement.Key     // the CA keys of all revisions: sorted, unique
@@ -85,8 +86,8 @@ func sortedSet[T ~string](values []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(values)))
 }
 
-// WithAliases adds every account that has the uid of a grant-only account: another name with uid 0 is root too (authd
-// CVE-2024-9313).
+// WithAliases extends the accounts that require a grant to all other account names with the same uids. For example, a
+// second account with uid 0 is root too (compare CVE-2024-9313 in authd).
 func (p Plan) WithAliases(uids map[statement.Account]uint32) Plan {
 	p.GrantOnly = withAliases(p.GrantOnly, uids)
 	p.Logins = withAliases(p.Logins, uids)
@@ -118,9 +119,9 @@ func (p Plan) Accepts(f finding.Finding) bool {
 // wrote byte for byte.
 const header = "# Written by pim-hostd enforce from the signed policy; pim-hostd observe takes it away. Changes here are undone.\n"
 
-// NeedrestartDropIn is the path of Needrestart.
+// NeedrestartDropIn is our configuration file for the needrestart tool. The Needrestart constant is its content.
 const NeedrestartDropIn = "/etc/needrestart/conf.d/pim-ssh.conf"
 
-// Needrestart keeps needrestart, which package tools run after an upgrade, from restarting the units of grants and
-// custodians: that would kill their sessions.
+// Needrestart is our configuration for the needrestart tool, which restarts services after package upgrades. It
+// excludes the systemd units of grants and break-glass logins, because a restart would kill their sessions.
 const Needrestart = header + `$nrconf{override_rc}{qr(^pim-(g-|breakglass))} = 0;` + "\n"

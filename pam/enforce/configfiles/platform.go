@@ -2,12 +2,12 @@ package configfiles
 
 import "strings"
 
-// Platform holds everything that differs between the systems on which a host can enforce. Each system has a file with
-// its value, such as debian.go; no other Go code on a host names such a path, unit or package.
+// Platform holds the paths, unit names and package names that differ between the supported Linux distributions. Each
+// distribution's values are in a file of their own, such as debian.go. No other Go code for hosts may hard-code them.
 type Platform struct {
 	LibExecDir string // our helper programs
 	UnitDirs   UnitDirs
-	NSSSystemd string   // a pattern for the library that reads /run/userdb
+	NSSSystemd string   // glob pattern for the nss-systemd library, which reads group memberships from /run/userdb
 	Settings   []string // patterns for further files that decide what sshd and PAM do
 	CronDir    string   // the crontabs of accounts
 	// CronForAll says who may use crontab if neither cron.allow nor cron.deny exists: everybody if true, otherwise only
@@ -23,7 +23,8 @@ type Platform struct {
 // UnitDirs are systemd's directories of units outside of /etc and /run.
 type UnitDirs struct{ Packaged, Local string }
 
-// Programs are the absolute paths of programs that units and the agent run, or that only root may replace.
+// Programs holds the absolute paths of programs. Some are run by the agent or our systemd units. Others are listed so
+// that doctor can check that only root can replace them.
 type Programs struct {
 	Hostd, Systemctl, SystemdRun, Sleep, Rm, Getent, ID, Su string
 }
@@ -33,26 +34,27 @@ type PAM struct {
 	ModuleDir string // a glob pattern
 	VendorDir string // libpam looks here for a service that has no file in /etc/pam.d
 
-	AccountStack        string   // the shared stack of the account phase
+	AccountStack        string   // the system-wide PAM file for the account phase, such as common-account
 	SessionStack        string   // the shared session stack for logins, which calls pam_systemd
-	NoninteractiveStack string   // the shared session stack for everything else
-	Generated           []string // patterns for the files in /etc/pam.d that the tool writes
-	Include             string   // the directive that includes a shared stack in all phases; "" if unused
-	// SessionStart holds the distribution's standard first lines of the shared session stacks. They may come before our
-	// line, because their jump cannot skip it.
+	NoninteractiveStack string   // like SessionStack, but for services other than logins
+	Generated           []string // patterns for the files in /etc/pam.d that pam-auth-update or authselect generates
+	Include             string   // "@include" if the system includes whole PAM files; "" if it includes them phase by phase
+	// SessionStart holds the lines with which the distribution begins its system-wide PAM session files. They contain a
+	// jump, but it cannot skip our line, so they may come before that line.
 	SessionStart []string
 	CronService  string
 
 	Tool            string
 	Enable, Disable []string // Tool's arguments, followed by the profile names
 	Env             []string
-	StateDirs       []string // where Tool writes, besides /etc
+	StateDirs       []string // the directories outside /etc that pam-auth-update or authselect writes to
 	ProfileDir      string
-	ObserveProfile  string // the profile that calls our module
+	ObserveProfile  string // the pam-auth-update profile that adds our PAM module, in both modes
 	EnforceProfile  string // the profile that keeps pam_systemd from moving a session out of its grant's unit
 }
 
-// SharedStack returns the shared stack that login services include in the account or session phase.
+// SharedStack returns the name of the system-wide PAM file that login services include for the "account" or "session"
+// phase, such as common-account.
 func (p PAM) SharedStack(phase string) string {
 	if phase == "account" {
 		return p.AccountStack
@@ -60,7 +62,8 @@ func (p PAM) SharedStack(phase string) string {
 	return p.SessionStack
 }
 
-// IncludeLine returns the line by which a service includes the shared stack of a phase.
+// IncludeLine returns the line that a service's PAM file needs in order to include the system-wide file for a phase,
+// such as "@include common-account".
 func (p PAM) IncludeLine(service, phase string) string {
 	switch {
 	case p.Include != "":
@@ -107,7 +110,8 @@ func (p Packages) Reinstall(name string) string { return p.ReinstallCommand + " 
 // Remove returns the command that removes a package.
 func (p Packages) Remove(name string) string { return p.RemoveCommand + " " + name }
 
-// PrincipalsProgram is the helper by which sshd asks the agent for an account's principals.
+// PrincipalsProgram returns the path of pim-principals. sshd runs it as AuthorizedPrincipalsCommand, to ask the agent
+// whether a certificate may log in.
 func (p Platform) PrincipalsProgram() string { return p.LibExecDir + "/pim-principals" }
 
 // EnterProgram returns the path of the helper that logs and reports break-glass and console sessions.

@@ -16,7 +16,8 @@ const (
 	SSHDDropIn = "/etc/ssh/sshd_config.d/00-pim-ssh.conf"
 	// CAFile holds the brokers' public CA keys. Plan.CAKeys returns its content.
 	CAFile = "/etc/ssh/pim-ssh-ca.pub"
-	// PenaltiesDropIn is the sshd configuration file that contains the Penalties text.
+	// PenaltiesDropIn is the file in which we turn off sshd's penalty for failed logins. The Penalties constant is its
+	// content.
 	PenaltiesDropIn = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"
 )
 
@@ -37,7 +38,8 @@ var publicKeyAlone = []Setting{
 	{"PermitEmptyPasswords", "no"},
 }
 
-// certificateSettings make sshd accept a certificate of our CAs if the agent names its principal.
+// certificateSettings returns the settings that make sshd trust our CAs, and ask the agent about each certificate
+// through AuthorizedPrincipalsCommand.
 func (p Plan) certificateSettings(principalsFile string) []Setting {
 	return []Setting{
 		{"TrustedUserCAKeys", CAFile},
@@ -72,8 +74,8 @@ func (p Plan) GrantOnlySettings() []Setting {
 	return slices.DeleteFunc(all, p.leavesToHost)
 }
 
-// leavesToHost reports whether to leave a setting out of GrantOnlySettings, so that the host's own value applies. For
-// example, our PermitRootLogin may be less strict than the host's, so it is set only if a role logs in as root.
+// leavesToHost reports whether to omit one of our sshd settings, so that the host's existing value stays in effect. For
+// example, our PermitRootLogin could loosen the host's value, so we omit it unless a role needs root logins.
 func (p Plan) leavesToHost(s Setting) bool {
 	switch s.Keyword {
 	case "PermitRootLogin":
@@ -101,8 +103,11 @@ var forbiddenBy = map[string]policy.Permission{
 	"AllowAgentForwarding":       policy.AgentForwarding,
 }
 
-// SSHD returns the sshd drop-in. It trusts our CA only inside Match blocks, because elsewhere sshd would accept a
-// certificate that names an account without asking the agent. Other accounts are affected only by GlobalSettings.
+// SSHD returns the content of our sshd configuration file.
+//
+// It trusts our CA only inside Match blocks that also make sshd ask the agent. If the CA were trusted globally, sshd
+// would accept any of its certificates that names the account, without asking. Accounts that match none of the blocks
+// are affected only by GlobalSettings.
 func (p Plan) SSHD() string {
 	var b strings.Builder
 	b.WriteString(header)
@@ -143,8 +148,9 @@ func matchUser(patterns string, settings []Setting) string {
 // CAKeys returns the content of CAFile, which sshd reads as TrustedUserCAKeys. Former CA keys are included as comments,
 // so that the PAM module can still recognise and refuse their certificates.
 //
-// If someone has configured sshd to trust this file for other accounts too, the current keys are commented out as well.
-// That sshd may not use PAM, so nothing would check the grant.
+// An administrator may have configured sshd to trust this file for other accounts too. If that sshd does not use PAM,
+// nothing would check that a certificate has a grant. So as long as such a setting exists, the current keys are
+// commented out as well.
 func (p Plan) CAKeys() string {
 	var b strings.Builder
 	trusted := p.CAs

@@ -16,7 +16,8 @@ const (
 	SudoersDropIn = "/etc/sudoers.d/zz-pim-ssh"
 	// GrantRulesDir is where the agent writes a sudoers file for each open grant.
 	GrantRulesDir = "/run/pim-ssh/sudoers.d"
-	// TerminalLogDir is where sudo opens its log of a recorded run's terminal, which pim-record then takes over.
+	// TerminalLogDir is where sudo creates the I/O log of a recorded command. pim-record takes the terminal data from
+	// there.
 	TerminalLogDir = "/run/pim-ssh/iolog"
 )
 
@@ -46,8 +47,9 @@ func (p Plan) Sudoers() string {
 	}
 	b.WriteString(IncludeGrantRules)
 
-	// These settings change whose password sudo asks for. Do not apply them to the accounts that keep their own sudo
-	// rules, where they could weaken those rules, for example by no longer requiring root's password.
+	// The following Defaults change whose password sudo asks for. Limit them to the accounts whose old sudo rules were
+	// denied above. For an account that keeps its rules, they could weaken those rules, for example by no longer
+	// requiring root's password.
 	callers := ":" + strings.Join(denied, ",")
 	b.WriteString(p.defaults(callers, noGrantSettings) + p.defaults(callers, callerSettings))
 	for _, account := range p.GrantOnly {
@@ -65,8 +67,8 @@ func (p Plan) Sudoers() string {
 // IncludeGrantRules is the line of the drop-in that makes sudo read the rules of grants.
 const IncludeGrantRules = "@includedir " + GrantRulesDir + "\n"
 
-// custodiansRule returns the last rule of sudoers: custodians may run everything, whatever other rules say. sudo
-// records their sessions, and continues if it cannot.
+// custodiansRule returns the sudoers lines that let the break-glass account run any command. They come last, so they
+// override all other rules. They also make sudo record the session, but still run the command if recording fails.
 func (p Plan) custodiansRule() string {
 	if p.Breakglass == nil {
 		return ""
@@ -84,13 +86,14 @@ func (p Plan) custodiansRule() string {
 var (
 	noGrantSettings = []string{"passwd_tries=1", `passprompt="` + noGrantPrompt + `"`,
 		`authfail_message="` + noGrantFailure + `"`, "!runaspw"}
-	// verifypw=any keeps `sudo -v` from asking for a password. The other two make sudo ask PAM about the calling
-	// account, rather than the target account or root. sudo-rs supports all three, so they keep working if a host
-	// switches to it. The related !runaspw is in the list above, because sudo-rs lacks it and would skip this whole
-	// line.
+	// verifypw=any keeps `sudo -v` from asking for a password. !targetpw and !rootpw make sudo ask PAM about the
+	// calling account, rather than the target account or root.
+	//
+	// sudo-rs supports all three, so this line keeps working if a host switches to it. !runaspw would belong here too,
+	// but sudo-rs does not know it and would skip the whole line, so it is in noGrantSettings.
 	callerSettings = []string{"verifypw=any", "!targetpw", "!rootpw"}
-	// For the accounts that roles name. With !authenticate, sudo asks PAM even if no rule matches. So if a user runs
-	// sudo from the wrong account, the agent can tell them which account to use.
+	// roleAccountSettings apply when sudo is run from an account that a role names. !authenticate makes sudo ask PAM
+	// even if no rule matches. That lets the agent tell a user who is in the wrong account which account to use.
 	roleAccountSettings = []string{"!authenticate"}
 	pamPhaseSettings    = []string{"pam_acct_mgmt", "pam_session", "pam_setcred", "!intercept"}
 	pamServiceSettings  = []string{"pam_service=sudo", "pam_login_service=sudo-i", "pam_askpass_service=sudo"}
